@@ -46,6 +46,8 @@ MONEY = (
     "contracts/revenue/*.sol",
     "contracts/compliance/*.sol",
     "contracts/payments/*.sol",
+    "contracts/finance/*.sol",
+    "contracts/market/*.sol",
     "contracts/registry/ModelRegistry.sol",
     "contracts/libraries/OperatingCost.sol",
 )

@@ -31,10 +31,22 @@ _FEW = {
     "FOUNDRY_INVARIANT_RUNS": "8",
     "FOUNDRY_INVARIANT_DEPTH": "50",
 }
-_MODELLED = {"share", "revenue", "compliance"}
-"""Modules that the models act on."""
-_OTHER_MODELS = {"tests/model/test_meter.py"}
-"""Of the measurements, not of money."""
+_LINKED = {
+    "FOUNDRY_DYNAMIC_TEST_LINKING": "true",  # Only the mutant is compiled again, not its tests.
+    "FOUNDRY_OUT": ".toolchain/forge/linked/out",
+    "FOUNDRY_CACHE_PATH": ".toolchain/forge/linked/cache",
+}
+_LINKED_MODULES = {"finance", "market"}
+"""No test deploys these in a free function, where dynamic linking would keep the old bytecode."""
+_CORE_MODELS = ("holding", "stream", "waterfall")
+_MODELS = {
+    "share": _CORE_MODELS,
+    "revenue": _CORE_MODELS,
+    "compliance": _CORE_MODELS,
+    "finance": ("facility",),
+    "market": ("market", "share_market", "lease"),
+}
+"""Each module's model tests, by how their names start after `tests/model/test_`."""
 
 _SETTINGS = ("package-lock.json", "requirements.lock", "foundry.toml", "ape-config.yaml")
 _IMPORT = re.compile(r'^\s*import\b[^;]*?"(\.[^"]+)"\s*;', re.MULTILINE)
@@ -95,27 +107,23 @@ class Suites:
         modules = {name.split("/")[1] for name in users if name.startswith("contracts/")}
         folders = (f"tests/unit/contracts/{each}" for each in sorted(modules))
         units = [folder for folder in folders if self._below(f"{folder}/")]
-        models = [
-            name
-            for name in self.files
-            if modules & _MODELLED
-            and name.startswith("tests/model/test_")
-            and name not in _OTHER_MODELS
-        ]
+        names = (name for each in modules for name in _MODELS.get(each, ()))
+        models = sorted(self._below(*(f"tests/model/test_{name}" for name in names)))
+        linking = _LINKED if module in _LINKED_MODULES else {}
         return [
-            *([self._forge("forge", own or tests, _FEW)] if tests else []),
+            *([self._forge("forge", own or tests, _FEW | linking)] if tests else []),
             *([self._pytest("unit", units)] if units else []),
-            *([self._forge("forge at length", tests, {})] if tests else []),
+            *([self._forge("forge at length", tests, linking)] if tests else []),
             *([self._pytest("model", models)] if models else []),
         ]
 
-    def _forge(self, name: str, tests: list[str], runs: Mapping[str, str]) -> Stage:
+    def _forge(self, name: str, tests: list[str], settings: Mapping[str, str]) -> Stage:
         threads = max(1, (os.cpu_count() or 2) // 2)
         command = ("forge", "test", "--fail-fast", "--threads", str(threads))
         size = ("--code-size-limit", str(CODE_SIZE))
         where = ("--match-path", "{" + ",".join(tests) + "}" if len(tests) > 1 else tests[0])
         inputs = self._needed(tests) | {name for name in _SETTINGS if name in self.files}
-        return Stage(name, (*command, *size, *where), inputs, {**_FORGE, **runs})
+        return Stage(name, (*command, *size, *where), inputs, {**_FORGE, **settings})
 
     def _pytest(self, name: str, tests: list[str]) -> Stage:
         command = (sys.executable, "-m", "tests.mutation.run_pytest", *tests)

@@ -12,6 +12,9 @@ FILES = {
     "contracts/revenue/Split.sol": b'import {Cost} from "../libraries/Cost.sol";',
     "contracts/compliance/Rules.sol": b"contract Rules {}",
     "contracts/payments/Till.sol": b"contract Till {}",
+    "contracts/finance/Loan.sol": b"contract Loan {}",
+    "tests/invariant/finance/Loan.t.sol": b'import "../../../contracts/finance/Loan.sol";',
+    "tests/model/test_facility.py": b"",
     "tests/invariant/Vm.sol": b"interface Vm {}",
     "tests/invariant/share/Share.t.sol": b'import "../../../contracts/share/Share.sol";',
     "tests/invariant/revenue/Split.t.sol": (
@@ -44,6 +47,14 @@ def test_stages__of_a_source_with_forge_tests__own_first_and_all_at_length() -> 
     assert model.command[-1] == "tests/model/test_stream.py"
     assert int(quick.environment["FOUNDRY_FUZZ_RUNS"]) > 0
     assert "FOUNDRY_FUZZ_RUNS" not in long.environment
+
+
+def test_stages__of_a_loan__linked_dynamically_and_its_own_model_only() -> None:
+    quick, long, model = stages("contracts/finance/Loan.sol")
+    linking = "FOUNDRY_DYNAMIC_TEST_LINKING"
+    assert quick.environment[linking] == long.environment[linking] == "true"
+    assert linking not in stages("contracts/share/Share.sol")[0].environment
+    assert model.command[3:] == ("tests/model/test_facility.py",)
 
 
 def test_stages__of_a_library__tests_of_the_modules_that_use_it() -> None:
