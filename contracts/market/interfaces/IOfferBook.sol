@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: MIT
+pragma solidity 0.8.37;
+
+/// @title OfferBook
+/// @notice What both markets have in common: a maker posts an offer, and others take it, whole or in part.
+///
+///         An offer's id is `keccak256(abi.encode(offer))`. Its terms are in the event `OfferPosted`; only the quantity
+///         left is stored. The taker passes the whole offer, so neither a newer offer nor a reorganisation of the chain
+///         can change the terms. An id is posted once, even if it was filled or cancelled: a repeated `post` cannot sell
+///         twice. Use another `salt` to offer the same terms again.
+interface IOfferBook {
+    /// @notice The maker withdrew the `quantity` that was left.
+    event OfferCancelled(bytes32 indexed offerId, address indexed maker, uint256 quantity);
+
+    /// @notice The field or argument `name` is `value`, outside [`minimum`, `maximum`].
+    error OfferBook_OutOfRange(string name, uint256 value, uint256 minimum, uint256 maximum);
+    error OfferBook_NotTheMaker(address caller, address maker);
+    /// @notice The offer is reserved for `taker`.
+    error OfferBook_NotTheTaker(address caller, address taker);
+    error OfferBook_AlreadyPosted(bytes32 offerId);
+    /// @notice The offer was never posted, or is filled or cancelled.
+    error OfferBook_NotOpen(bytes32 offerId);
+    error OfferBook_Expired(bytes32 offerId, uint256 expiresAt);
+    error OfferBook_NotEnoughLeft(bytes32 offerId, uint256 quantity, uint256 left);
+
+    /// @notice Share units or GPUs that were neither taken nor cancelled; 0 for an unknown id. Expiry does not change it.
+    function left(bytes32 offerId) external view returns (uint256 quantity);
+
+    /// @notice Whether the offer was ever posted.
+    function wasPosted(bytes32 offerId) external view returns (bool);
+}
