@@ -144,7 +144,9 @@ def roundings(node: Node) -> Iterator[Change]:
         elif node.fields["operator"] == "%" and _is_kept(node):
             yield replace("rounding", node, "0")
     elif node.kind == "FunctionCall" and _last_name(node.one("expression")) == "ceilDiv":
-        dividend, divisor = node.all("arguments")
+        *given, divisor = node.all("arguments")
+        # In `a.ceilDiv(b)`, the dividend stands before the dot.
+        dividend = given[0] if given else node.one("expression").one("expression")
         yield replace("rounding", node, f"({dividend.text}) / ({divisor.text})")
     elif node.kind == "MemberAccess" and node.fields["memberName"] in ("Ceil", "Floor"):
         opposite = "Floor" if node.fields["memberName"] == "Ceil" else "Ceil"
