@@ -7,7 +7,6 @@ from pathlib import Path
 import click
 
 from rackstream.operations.command_line import (
-    SixDecimals,
     account_option,
     cluster_option,
     command,
@@ -17,19 +16,21 @@ from rackstream.operations.command_line import (
     signer,
     yes_option,
 )
+from rackstream.operations.payment_options import WantedPayment, payment_options
 
 
 @command
 @account_option("attested lenders")
 @cluster_option
 @loan_option
-@click.option("--amount", type=SixDecimals(), required=True, help="Dollars to lend.")
+@payment_options("lend")
 @yes_option
 def cli(
     account: str | None,
     cluster_id: int,
     rank: int | None,
-    amount: int,
+    amount: int | None,
+    total: int | None,
     yes: bool,
     deployments: Path | None,
 ) -> None:
@@ -42,17 +43,20 @@ def cli(
     from rackstream.operations.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import loans
 
+    wanted = WantedPayment(amount, total)
     lender = signer(account)
     record = open_record(deployments)
     system = record.system()
     facility = loans.facility_of(vehicle_of(record, cluster_id), rank)
-    before = loans.lent_by(record, facility, str(lender.address))
-    if before:
-        click.echo(f"{lender.address} has already lent {exact_dollars(before)} to this loan")
-    loans.require_lendable(system, facility, str(lender.address), amount)
+    who = str(lender.address)
+    rest = wanted.rest_usd6(
+        who, lambda: loans.lent_by(record, facility, who), "lent {} to this loan"
+    )
+    if not rest:
+        return
+    loans.require_lendable(system, facility, who, rest)
     for line in terms_of(record, cluster_id, str(facility.address)):
         click.echo(line)
-    more = " more" if before else ""
-    confirm(f"Lend {exact_dollars(amount)}{more}? It cannot be withdrawn.", yes)
-    bought = loans.lend(system, facility, amount, lender)
-    click.echo(f"{exact_dollars(amount)} lent for {bought:,} vault shares of {facility.address}")
+    confirm(f"Lend {exact_dollars(rest)} now? It cannot be withdrawn.", yes)
+    bought = loans.lend(system, facility, rest, lender)
+    click.echo(f"{exact_dollars(rest)} lent for {bought:,} vault shares of {facility.address}")

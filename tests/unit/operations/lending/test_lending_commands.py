@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from importlib import import_module
 from pathlib import Path
 
+import click
 import pytest
 from ape import accounts, chain
 from ape.api import AccountAPI
@@ -25,6 +26,7 @@ from rackstream.operations.deployment.record import Record
 from rackstream.operations.lending.consents import NotReady
 from rackstream.operations.lending.loans import LendingRefused
 from rackstream.operations.lifecycle.retirement import ProceedsKind
+from rackstream.operations.raising.offering_refusals import OfferingRefused
 from tests.support.borrowing import PRINCIPAL, RATE_BPS, BorrowingRaise, offer_and_borrow
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import DAY, HARD_CAP
@@ -268,6 +270,92 @@ def test_lend__has_lent_before__says_how_much(run: Run, opened: BorrowingRaise) 
     said = _lend(run, opened, PRINCIPAL // 4)
 
     assert f"{opened.lender.address} has already lent $25,000.000000 to this loan" in said
+
+
+def test_lend__total_repeated__lends_only_the_rest(run: Run, opened: BorrowingRaise) -> None:
+    opened.scenario.give_usd(opened.lender, 2 * PRINCIPAL)
+
+    for total in (PRINCIPAL // 4, PRINCIPAL):
+        run(opened.lender, "lend", total=total)
+        assert "nothing sent" in run(opened.lender, "lend", total=total)
+        assert opened.facility.lentUsd6() == total
+
+
+def test_lend__deposit_not_mined_yet__sends_nothing(run: Run, opened: BorrowingRaise) -> None:
+    lender, facility, part = opened.lender, opened.facility, PRINCIPAL // 4
+    opened.scenario.give_usd(lender, PRINCIPAL)
+    opened.scenario.system.stablecoin.approve(facility, PRINCIPAL, sender=lender)
+    data = "0x" + bytes(facility.deposit.encode_input(part, lender)).hex()
+    request = chain.provider.make_request
+    request("evm_setAutomine", [False])
+    try:
+        deposit = {"from": lender.address, "to": facility.address, "data": data}
+        request("eth_sendTransaction", [deposit | {"gas": hex(10**6)}])
+        with pytest.raises(click.ClickException, match="not mined yet"):
+            run(lender, "lend", total=part)
+    finally:
+        request("evm_mine", [])
+        request("evm_setAutomine", [True])
+
+    assert "nothing sent" in run(lender, "lend", total=part)
+    assert facility.lentUsd6() == part
+
+
+@pytest.mark.parametrize("name", ["lend", "repay", "give_back"])
+def test_payment_options__both_neither_or_zero__are_refused(
+    run: Run, customer: AccountAPI, name: str
+) -> None:
+    for options in ({}, {"amount": 1, "total": 1}, {"amount": 0}, {"total": 0}):
+        with pytest.raises(click.UsageError):
+            run(customer, name, **options)
+
+
+def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(
+    run: Run, opened: BorrowingRaise, customer: AccountAPI
+) -> None:
+    _lend(run, opened)
+    coin, facility = opened.scenario.system.stablecoin, opened.facility
+    opened.scenario.give_usd(customer, 2 * PRINCIPAL)
+    travel_to(int(chain.pending_timestamp) + DAY)
+
+    assert "$1,000.000000 repaid" in run(customer, "repay", total=1_000 * USD)
+    assert "nothing sent" in run(customer, "repay", total=1_000 * USD)
+    assert "are owed $0.000000" in run(customer, "repay", total=2 * PRINCIPAL)
+    assert "nothing sent" in run(customer, "repay", total=2 * PRINCIPAL)
+
+    assert coin.balanceOf(customer) == PRINCIPAL - facility.loan().interestUsd6
+    assert coin.allowance(customer, facility) == 0
+
+
+def test_repay__lending_is_open__takes_only_the_interest(
+    run: Run, opened: BorrowingRaise, customer: AccountAPI
+) -> None:
+    _lend(run, opened, PRINCIPAL // 2)
+    opened.scenario.give_usd(customer, PRINCIPAL)
+    travel_to(int(chain.pending_timestamp) + DAY)
+
+    said = run(customer, "repay", amount=PRINCIPAL)
+
+    assert "only the interest can be repaid: $16.4" in said
+    assert opened.facility.loan().principalUsd6 == PRINCIPAL // 2
+
+
+def test_give_back__repeated__reaches_the_investor_once(
+    run: Run, borrowing: BorrowingRaise, holder: AccountAPI
+) -> None:
+    raised = borrowing.raised
+    offering, cluster_id = raised.offering, raised.cluster_id
+    if offering.releasableUsd6(cluster_id):
+        offering.release(cluster_id, sender=holder)
+    released = int(offering.totalsOf(cluster_id).releasedUsd6)
+    with pytest.raises(OfferingRefused, match=rf"is more than .* \${released // USD:,}.000000"):
+        run(raised.supplier, "give_back", amount=released + 1)
+
+    assert "$500.000000 given back" in run(raised.supplier, "give_back", total=500 * USD)
+    assert "nothing sent" in run(raised.supplier, "give_back", total=500 * USD)
+
+    travel_to(int(offering.termsOf(cluster_id).deliverBy))
+    assert offering.refundableUsd6(cluster_id, holder) == 500 * USD
 
 
 def test_claim_loan__income_of_a_month__pays_the_first_instalment(

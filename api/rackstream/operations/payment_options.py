@@ -1,0 +1,68 @@
+"""`--amount` and `--total`, for payments that have no reference on chain.
+
+Nothing tells a repeated `--amount` from a second payment. `--total` names the sum of all payments
+of an account instead, so repeating it sends nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import click
+
+from rackstream.operations.command_line import Function, SixDecimals
+
+
+def payment_options(verb: str) -> Callable[[Function], Function]:
+    """Both options; `verb` says what happens to the dollars."""
+    amount = click.option("--amount", type=SixDecimals(), help=f"Dollars to {verb} now.")
+    total = click.option(
+        "--total",
+        type=SixDecimals(),
+        help=f"Instead: dollars to {verb} in all, with this account's earlier payments. Only the"
+        " rest is sent, so the command is safe to repeat.",
+    )
+    return lambda function: amount(total(function))
+
+
+@dataclass(frozen=True)
+class WantedPayment:
+    """The values of both options, in 10⁻⁶ dollars."""
+
+    amount_usd6: int | None
+    total_usd6: int | None
+
+    def __post_init__(self) -> None:
+        if (self.amount_usd6 is None) == (self.total_usd6 is None):
+            raise click.UsageError("give either --amount or --total")
+        if not (self.amount_usd6 or self.total_usd6):
+            raise click.UsageError("the amount is 0, must be at least 0.000001")
+
+    def rest_usd6(self, payer: str, paid_usd6: Callable[[], int], done: str) -> int:
+        """What `payer` has to send now; prints what it has paid before.
+
+        `done` words that, such as "lent {} to this loan". Ends the command if a transaction of the
+        payer is not mined yet: it could be this payment.
+        """
+        from ape import chain
+
+        from rackstream.formatting import exact_dollars
+
+        sent, mined = (
+            int(chain.provider.make_request("eth_getTransactionCount", [payer, block]), 16)
+            for block in ("pending", "latest")
+        )
+        if sent > mined:
+            raise click.ClickException(
+                f"nothing sent: a transaction of {payer} is not mined yet, and could be this"
+                " payment. Try again when it is mined"
+            )
+        before = paid_usd6()
+        if before:
+            click.echo(f"{payer} has already {done.format(exact_dollars(before))}")
+        if self.total_usd6 is None:
+            return self.amount_usd6 or 0
+        if before >= self.total_usd6:
+            click.echo(f"nothing sent: the total of {exact_dollars(self.total_usd6)} is reached")
+        return max(self.total_usd6 - before, 0)
