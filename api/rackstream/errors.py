@@ -26,6 +26,8 @@
     │   ├── UnknownModel
     │   ├── UnknownCluster
     │   ├── UnknownGpu
+    │   ├── UnknownLease
+    │   ├── NothingToState         a reporter has measured no unsettled hour of a lease
     │   └── ReportNotFound         no report for this epoch on chain
     ├── Conflict                   contradicts data that was accepted before
     │   ├── SequenceReused         another batch has this sequence number
@@ -54,6 +56,7 @@
         ├── Busy                   the limit of concurrent expensive requests is reached
         ├── UpstreamUnavailable    no inference server responds or has capacity
         ├── PeerUnavailable        another reporter does not respond
+        ├── NoStatement            no quorum of reporters signed the same statement of a lease
         ├── GatewayUnavailable     a gateway does not answer its client
         ├── SignerUnavailable      the remote signer cannot be reached or is too slow
         ├── SignerRefused          the remote signer refused to sign, or does not have the account
@@ -378,6 +381,26 @@ class UnknownGpu(NotFound):
         )
 
 
+class UnknownLease(NotFound):
+    code = "unknown-lease"
+
+    def __init__(self, lease_id: int, count: int) -> None:
+        newest = f"the newest is {count}" if count else "nothing has been rented"
+        super().__init__(f"there is no lease {lease_id}: {newest}", value=lease_id, limit=count)
+
+
+class NothingToState(NotFound):
+    code = "nothing-to-state"
+
+    def __init__(self, lease_id: int, epoch: int) -> None:
+        super().__init__(
+            f"lease {lease_id} is settled until epoch {epoch}, and this reporter has no final"
+            " measurement of a further hour in question",
+            value=lease_id,
+            limit=epoch,
+        )
+
+
 class ReportNotFound(NotFound):
     code = "report-not-found"
 
@@ -646,6 +669,18 @@ class PeerUnavailable(Unavailable):
 
     def __init__(self, peer: str, reason: str) -> None:
         super().__init__(f"reporter {peer} does not respond: {reason}", value=peer)
+
+
+class NoStatement(Unavailable):
+    code = "no-statement"
+
+    def __init__(self, lease_id: int, quorum: int, answers: Sequence[str]) -> None:
+        super().__init__(
+            f"lease {lease_id} needs the same statement from {quorum} reporters: "
+            + ("; ".join(answers) or "no reporter's URL is known"),
+            value=lease_id,
+            limit=quorum,
+        )
 
 
 class GatewayUnavailable(Unavailable):

@@ -1,0 +1,46 @@
+"""The typed wrapper of the Leases contract, as in `contracts.py`. Only local chains have one."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from rackstream.chain.contracts import At, Contract
+from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.domain.leases.lease_statement import LeaseStatement
+from rackstream.types import Address, ClusterId, Epoch
+
+
+class LeaseOffer(NamedTuple):
+    """ILeases.LeaseOffer. `taker` is the zero address if anybody may rent."""
+
+    maker: Address
+    taker: Address
+    cluster_id: ClusterId
+    gpus: int
+    price_usd6_per_gpu_hour: int
+    from_epoch: Epoch
+    until_epoch: Epoch
+    min_hours: int
+    end_fee_bps: int
+    terms_hash: bytes
+    expires_at: int
+    salt: int
+
+
+class Leases(Contract):
+    """contracts/market/interfaces/ILeases.sol."""
+
+    ABI = "Leases"
+
+    async def overdue_until(self, lease_id: int, *, block: At = "latest") -> Epoch:
+        """The first hour that `settleOverdue` would leave unsettled."""
+        return Epoch(await self.read("overdueUntil", lease_id, block=block))
+
+    def encode_settle(self, statement: LeaseStatement, signatures: bytes) -> bytes:
+        """Calldata of `settle`."""
+        return self.encode("settle", statement, signatures)
+
+
+def leases_record(deployment: Deployment) -> ContractRecord | None:
+    """The record of the deployment's Leases; None if it has none."""
+    return deployment.previews.get(Leases.ABI) or deployment.contracts.get(Leases.ABI)

@@ -1,0 +1,1 @@
+"""Leases of GPUs: who has which GPU, and what was not delivered."""

@@ -1,0 +1,132 @@
+"""A lease and its history. Ranges of hours include `from_epoch` and exclude `until_epoch`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from rackstream.types import BPS, Address, ClusterId, Digest, Epoch, GpuId
+
+
+class LeasePhase(StrEnum):
+    UPCOMING = "upcoming"
+    RUNNING = "running"
+    OVER = "over"
+    """Its last hour has passed, but is not settled."""
+    SETTLED = "settled"
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """The GPUs that serve a lease from an hour on. `host` is printable, but not validated."""
+
+    from_epoch: Epoch
+    gpu_ids: frozenset[GpuId]
+    host: str
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseSettlement:
+    """How the rent of some hours was split. Unless `is_stated` by reporters, they were overdue."""
+
+    holder: Address
+    from_epoch: Epoch
+    until_epoch: Epoch
+    missing_gpu_seconds: int
+    refund_usd6: int
+    earned_usd6: int
+    is_stated: bool
+    tx_hash: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class EarlyEnd:
+    """How the rent of the hours that were cut off was split."""
+
+    refund_usd6: int
+    fee_usd6: int
+    tx_hash: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class GpuLease:
+    """A lease at a block.
+
+    Attributes:
+        lessee: The account that rented it; `holder` has it now.
+        until_epoch: Lowered by an early end.
+        ssh_key: What the holder has published, not validated: see `parse_ssh_key`.
+        placements, settlements: Oldest first.
+    """
+
+    lease_id: int
+    cluster_id: ClusterId
+    offer_id: Digest
+    lessee: Address
+    holder: Address
+    gpus: int
+    price_usd6_per_gpu_hour: int
+    from_epoch: Epoch
+    until_epoch: Epoch
+    end_fee_bps: int
+    paid_usd6: int
+    rented_block: int
+    ssh_key: bytes = b""
+    placements: tuple[Placement, ...] = ()
+    settlements: tuple[LeaseSettlement, ...] = ()
+    early_end: EarlyEnd | None = None
+
+    @property
+    def settled_until_epoch(self) -> Epoch:
+        """The first hour that is not settled."""
+        return self.settlements[-1].until_epoch if self.settlements else self.from_epoch
+
+    @property
+    def is_settled(self) -> bool:
+        return self.settled_until_epoch >= self.until_epoch
+
+    @property
+    def held_usd6(self) -> int:
+        """The rent of the hours that are not settled."""
+        return self.rent_from_usd6(self.settled_until_epoch)
+
+    @property
+    def refunded_usd6(self) -> int:
+        """To all its holders, with refunds that the stablecoin has refused so far."""
+        at_end = self.early_end.refund_usd6 if self.early_end else 0
+        return at_end + sum(one.refund_usd6 for one in self.settlements)
+
+    @property
+    def earned_usd6(self) -> int:
+        """By the cluster: rent, and the fee for an early end."""
+        at_end = self.early_end.fee_usd6 if self.early_end else 0
+        return at_end + sum(one.earned_usd6 for one in self.settlements)
+
+    def rent_from_usd6(self, epoch: int) -> int:
+        """The rent of its hours from `epoch` on."""
+        hours = max(self.until_epoch - max(epoch, self.from_epoch), 0)
+        return self.gpus * self.price_usd6_per_gpu_hour * hours
+
+    def unsettled_before_usd6(self, epoch: int) -> int:
+        """The rent that a settlement up to `epoch` splits."""
+        return self.held_usd6 - self.rent_from_usd6(epoch)
+
+    def end_refund_down_usd6(self, epoch: int) -> int:
+        """What the holder gets back, after the fee, for giving up the hours from `epoch` on."""
+        return self.rent_from_usd6(epoch) * (BPS - self.end_fee_bps) // BPS
+
+    def covers(self, epoch: Epoch) -> bool:
+        return self.from_epoch <= epoch < self.until_epoch
+
+    def phase_in(self, epoch: Epoch) -> LeasePhase:
+        if self.is_settled:
+            return LeasePhase.SETTLED
+        if epoch < self.from_epoch:
+            return LeasePhase.UPCOMING
+        return LeasePhase.RUNNING if self.covers(epoch) else LeasePhase.OVER
+
+    def placement_in(self, epoch: Epoch) -> Placement | None:
+        """The placement that serves an hour; None if there is none, or outside the lease."""
+        if not self.covers(epoch):
+            return None
+        return next((one for one in reversed(self.placements) if one.from_epoch <= epoch), None)

@@ -1,0 +1,49 @@
+"""The reporters' statement of missing GPU time (`contracts/market/interfaces/ILeases.sol`)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from rackstream.domain.signing.codec import parse_hex, parse_uint
+from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
+from rackstream.errors import Malformed
+from rackstream.types import SIGNATURE_BYTES, UINT32_MAX, Address, Epoch, Signature
+
+_FIELDS: Final = (
+    ("leaseId", "uint256"),
+    ("fromEpoch", "uint32"),
+    ("untilEpoch", "uint32"),
+    ("missingGpuSeconds", "uint64"),
+)
+
+
+def leases_domain(chain_id: int, leases: Address) -> Eip712Domain:
+    """The domain of statements; equals that of the Leases contract."""
+    return Eip712Domain("Rackstream Leases", "1", chain_id, leases)
+
+
+class LeaseStatement(NamedTuple):
+    """The GPU time that a lease lacked in the hours [from_epoch, until_epoch)."""
+
+    lease_id: int
+    from_epoch: Epoch
+    until_epoch: Epoch
+    missing_gpu_seconds: int
+
+    def message(self, domain: Eip712Domain) -> TypedMessage:
+        """What a reporter signs; `domain` is `leases_domain`'s."""
+        return TypedMessage(domain, "Statement", _FIELDS, self)
+
+
+def parse_signed_statement(value: object) -> tuple[LeaseStatement, Signature]:
+    """Parse a reporter's answer, without verifying it. Raises Malformed or OutOfRange."""
+    if not isinstance(value, Mapping):
+        raise Malformed("statement", value, "an object")
+    statement = LeaseStatement(
+        parse_uint(value.get("leaseId"), "leaseId"),
+        Epoch(parse_uint(value.get("fromEpoch"), "fromEpoch", UINT32_MAX)),
+        Epoch(parse_uint(value.get("untilEpoch"), "untilEpoch", UINT32_MAX)),
+        parse_uint(value.get("missingGpuSeconds"), "missingGpuSeconds"),
+    )
+    return statement, Signature(parse_hex(value.get("signature"), "signature", SIGNATURE_BYTES))

@@ -1,0 +1,192 @@
+"""All offers of GPUs and all leases, as the events of the Leases contract leave them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from itertools import accumulate
+from typing import Final
+
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.lease_contract import LeaseOffer
+from rackstream.chain.views import text_of
+from rackstream.domain.leases.gpu_lease import EarlyEnd, GpuLease, LeaseSettlement, Placement
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import UnknownLease
+from rackstream.types import Address, ClusterId, Digest, Epoch
+
+LEASE_EVENTS: Final = (
+    "OfferPosted",
+    "OfferCancelled",
+    "Rented",
+    "Transfer",
+    "KeySet",
+    "Placed",
+    "Settled",
+    "Ended",
+    "RentPassed",
+    "RefundDeferred",
+    "RefundPaid",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class PostedLeaseOffer:
+    """An offer on chain. `gpus_left` were neither rented nor cancelled."""
+
+    offer_id: Digest
+    offer: LeaseOffer
+    gpu_model: str
+    region: str
+    gpus_left: int
+
+    def first_epoch(self, now: int) -> Epoch:
+        """The first hour of a lease that is rented at the Unix second `now`."""
+        return Epoch(max(self.offer.from_epoch, epoch_at(now) + 1))
+
+    def is_open(self, now: int) -> bool:
+        """Whether its terms allow a lease now. The cluster's state can still prevent one."""
+        offer = self.offer
+        has_hours = self.first_epoch(now) + offer.min_hours <= offer.until_epoch
+        return self.gpus_left > 0 and now < offer.expires_at and has_hours
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseBook:
+    """The state at a block, oldest entries first. Readers share it and must not change it.
+
+    Attributes:
+        passed_usd6: The rent that each cluster's waterfall has received.
+        owed_usd6: Refunds that the stablecoin refused, by holder.
+    """
+
+    offers: dict[Digest, PostedLeaseOffer] = field(default_factory=dict)
+    leases: dict[int, GpuLease] = field(default_factory=dict)
+    passed_usd6: dict[ClusterId, int] = field(default_factory=dict)
+    owed_usd6: dict[Address, int] = field(default_factory=dict)
+
+    def lease(self, lease_id: int) -> GpuLease:
+        """Raises UnknownLease."""
+        if lease_id not in self.leases:
+            raise UnknownLease(lease_id, len(self.leases))
+        return self.leases[lease_id]
+
+    def of_cluster(self, cluster_id: ClusterId) -> list[GpuLease]:
+        return [lease for lease in self.leases.values() if lease.cluster_id == cluster_id]
+
+    def unsettled(self) -> list[GpuLease]:
+        return [lease for lease in self.leases.values() if not lease.is_settled]
+
+    def open_offers(self, now: int) -> list[PostedLeaseOffer]:
+        """The offers that are open at a Unix second, cheapest first."""
+        found = (one for one in self.offers.values() if one.is_open(now))
+        return sorted(found, key=lambda one: one.offer.price_usd6_per_gpu_hour)
+
+    def most_promised_gpus(
+        self, cluster_id: ClusterId, from_epoch: Epoch, until_epoch: Epoch, now: int
+    ) -> int:
+        """The most GPUs of a cluster that are leased or on offer in any of these hours."""
+        offered = [one.offer._replace(gpus=one.gpus_left) for one in self.open_offers(now)]
+        promises: list[GpuLease | LeaseOffer] = [*self.unsettled(), *offered]
+        changes: list[tuple[int, int]] = []
+        for one in promises:
+            first, until = max(one.from_epoch, from_epoch), min(one.until_epoch, until_epoch)
+            if one.cluster_id == cluster_id and first < until:
+                changes += [(first, one.gpus), (until, -one.gpus)]
+        return max(accumulate(gpus for _, gpus in sorted(changes)), default=0)
+
+    def due_usd6(self, cluster_id: ClusterId) -> int:
+        """What a cluster has earned, and its waterfall has not received yet."""
+        earned = sum(lease.earned_usd6 for lease in self.of_cluster(cluster_id))
+        return earned - self.passed_usd6.get(cluster_id, 0)
+
+    def after(self, events: Iterable[DecodedEvent]) -> LeaseBook:
+        """The book after further events."""
+        book = LeaseBook(
+            dict(self.offers), dict(self.leases), dict(self.passed_usd6), dict(self.owed_usd6)
+        )
+        for event in events:
+            book._apply(event)
+        return book
+
+    def _apply(self, event: DecodedEvent) -> None:
+        fields = event.fields
+        match event.name:
+            case "OfferPosted":
+                offer = LeaseOffer(*fields["offer"])
+                model, region = (_printable(fields[name]) for name in ("gpuModel", "region"))
+                offer_id = fields["offerId"]
+                self.offers[offer_id] = PostedLeaseOffer(offer_id, offer, model, region, offer.gpus)
+            case "OfferCancelled":
+                self._leave(fields["offerId"], 0)
+            case "Rented":
+                self._leave(fields["offerId"], fields["gpusLeft"])
+                offer = self.offers[fields["offerId"]].offer
+                self.leases[fields["leaseId"]] = _rented(event, offer)
+            case "Transfer":
+                # A token is minted before its `Rented`.
+                if (lease := self.leases.get(fields["tokenId"])) is not None:
+                    self.leases[lease.lease_id] = replace(lease, holder=fields["to"], ssh_key=b"")
+            case "RentPassed":
+                self.passed_usd6[fields["clusterId"]] = fields["totalUsd6"]
+            case "RefundDeferred":
+                self.owed_usd6[fields["holder"]] = fields["owedUsd6"]
+            case "RefundPaid":
+                del self.owed_usd6[fields["holder"]]
+            case _:
+                self.leases[fields["leaseId"]] = _changed(self.leases[fields["leaseId"]], event)
+
+    def _leave(self, offer_id: Digest, gpus: int) -> None:
+        self.offers[offer_id] = replace(self.offers[offer_id], gpus_left=gpus)
+
+
+def _rented(event: DecodedEvent, offer: LeaseOffer) -> GpuLease:
+    fields = event.fields
+    gpu_hours = fields["gpus"] * (fields["untilEpoch"] - fields["fromEpoch"])
+    return GpuLease(
+        lease_id=fields["leaseId"],
+        cluster_id=offer.cluster_id,
+        offer_id=fields["offerId"],
+        lessee=fields["lessee"],
+        holder=fields["lessee"],
+        gpus=fields["gpus"],
+        price_usd6_per_gpu_hour=offer.price_usd6_per_gpu_hour,
+        from_epoch=fields["fromEpoch"],
+        until_epoch=fields["untilEpoch"],
+        end_fee_bps=offer.end_fee_bps,
+        paid_usd6=gpu_hours * offer.price_usd6_per_gpu_hour,
+        rented_block=event.log.block_number,
+    )
+
+
+def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
+    """The lease after its `KeySet`, `Placed`, `Ended` or `Settled`."""
+    fields, tx_hash = event.fields, event.log.tx_hash
+    if event.name == "KeySet":
+        return replace(lease, ssh_key=fields["sshKey"])
+    if event.name == "Placed":
+        gpu_ids = frozenset(fields["gpuIds"])
+        placement = Placement(fields["fromEpoch"], gpu_ids, _printable(fields["host"]))
+        return replace(lease, placements=(*lease.placements, placement))
+    if event.name == "Ended":
+        # A lease that its holder has ended can be cut shorter when its cluster retires.
+        before = lease.early_end or EarlyEnd(0, 0, tx_hash)
+        end = EarlyEnd(
+            before.refund_usd6 + fields["refundUsd6"], before.fee_usd6 + fields["feeUsd6"], tx_hash
+        )
+        return replace(lease, until_epoch=fields["untilEpoch"], early_end=end)
+    settlement = LeaseSettlement(
+        holder=fields["holder"],
+        from_epoch=fields["fromEpoch"],
+        until_epoch=fields["untilEpoch"],
+        missing_gpu_seconds=fields["missingGpuSeconds"],
+        refund_usd6=fields["refundUsd6"],
+        earned_usd6=fields["earnedUsd6"],
+        is_stated=fields["stated"],
+        tx_hash=tx_hash,
+    )
+    return replace(lease, settlements=(*lease.settlements, settlement))
+
+
+def _printable(text: bytes) -> str:
+    return "".join(character if character.isprintable() else "?" for character in text_of(text))

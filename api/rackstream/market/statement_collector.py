@@ -1,0 +1,142 @@
+"""Asks reporters for a lease's statement until a quorum has signed the same one.
+
+1. Ask all at once, and stop waiting when there is a quorum. An answer counts for the account that
+   signed it, if that is in the oracle's set; URLs need not be trusted.
+2. A reporter states as many of the hours as it can. If the answers end with different hours, ask
+   again for the hours that a quorum has.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import httpx
+
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.leases.lease_statement import LeaseStatement, parse_signed_statement
+from rackstream.domain.signing.codec import parse_json
+from rackstream.domain.signing.eip712 import Eip712Domain
+from rackstream.domain.signing.signatures import recover
+from rackstream.domain.telemetry.reports import quorum
+from rackstream.errors import (
+    Incoherent,
+    NoStatement,
+    NotAuthorised,
+    Oversized,
+    RackstreamError,
+    Unavailable,
+    host_of,
+    reason_of,
+)
+from rackstream.types import Address, Epoch, Signature
+
+TIMEOUT_SECONDS: Final = 20.0
+_MAX_ANSWER_BYTES: Final = 8_192
+
+
+@dataclass(frozen=True, slots=True)
+class AgreedStatement:
+    """A statement with the signatures of a quorum, as `Leases.settle` takes them."""
+
+    statement: LeaseStatement
+    signatures: bytes
+
+
+class _StatementPoll:
+    """The answers to one question."""
+
+    def __init__(self, reporters: Collection[Address]) -> None:
+        self.reporters = reporters
+        self.needed = quorum(len(reporters))
+        self.signed: defaultdict[LeaseStatement, dict[Address, Signature]] = defaultdict(dict)
+        self.outcomes: list[str] = []
+
+    def agreed(self) -> AgreedStatement | None:
+        for statement, by_signer in self.signed.items():
+            if len(by_signer) >= self.needed:
+                return AgreedStatement(statement, b"".join(list(by_signer.values())[: self.needed]))
+        return None
+
+    def shorter_ends(self) -> list[Epoch]:
+        """The ends that a quorum has reached and somebody has exceeded, latest first."""
+        reached = {signer: one.until_epoch for one, by in self.signed.items() for signer in by}
+        ends = sorted(reached.values(), reverse=True)
+        return [end for end in dict.fromkeys(ends[self.needed - 1 :]) if end < ends[0]]
+
+
+class StatementCollector:
+    """Collects from the reporters at `urls`. `domain`: from `leases_domain`."""
+
+    def __init__(self, http: httpx.AsyncClient, urls: Sequence[str], domain: Eip712Domain) -> None:
+        self._http = http
+        self._urls = [url.rstrip("/") for url in urls]
+        self._domain = domain
+
+    async def collect(
+        self, lease: GpuLease, until_epoch: Epoch, reporters: Collection[Address]
+    ) -> AgreedStatement:
+        """The statement from the first unsettled hour to `until_epoch` at most. `reporters`: the
+        oracle's present set.
+
+        Raises NoStatement, with what each reporter answered.
+        """
+        poll = await self._poll(lease, until_epoch, reporters)
+        if agreed := poll.agreed():
+            return agreed
+        for end in poll.shorter_ends():
+            if agreed := (await self._poll(lease, end, reporters)).agreed():
+                return agreed
+        raise NoStatement(lease.lease_id, poll.needed, sorted(poll.outcomes))
+
+    async def _poll(
+        self, lease: GpuLease, until_epoch: Epoch, reporters: Collection[Address]
+    ) -> _StatementPoll:
+        poll = _StatementPoll(reporters)
+
+        async def ask(url: str) -> None:
+            try:
+                answer = await self._get(f"{url}/v1/leases/{lease.lease_id}/statement", until_epoch)
+                outcome = self._count(poll, lease, answer)
+            except (RackstreamError, httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+                outcome = reason_of(error)
+            poll.outcomes.append(f"{host_of(url) or url}: {outcome}")
+
+        async with asyncio.TaskGroup() as group:
+            pending = {group.create_task(ask(url)) for url in self._urls}
+            while pending and poll.agreed() is None:
+                _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+            for request in pending:
+                request.cancel()
+        return poll
+
+    def _count(self, poll: _StatementPoll, lease: GpuLease, answer: object) -> str:
+        """Add an answer to the poll; returns it in words."""
+        statement, signature = parse_signed_statement(answer)
+        signer = recover(statement.message(self._domain).digest, signature)
+        if signer not in poll.reporters:
+            raise NotAuthorised(f"signed by {signer}, which is no reporter", value=signer)
+        lease_id, from_epoch, until_epoch, missing = statement
+        if (lease_id, from_epoch) != (lease.lease_id, lease.settled_until_epoch):
+            raise Incoherent(f"a statement of lease {lease_id} from epoch {from_epoch}")
+        poll.signed[statement][signer] = signature
+        return f"{missing:,} GPU-seconds missing in {until_epoch - from_epoch} h"
+
+    async def _get(self, url: str, until_epoch: Epoch) -> object:
+        body = b""
+        async with (
+            asyncio.timeout(TIMEOUT_SECONDS),
+            self._http.stream("GET", url, params={"until": until_epoch}, timeout=None) as response,
+        ):
+            async for chunk in response.aiter_bytes():
+                body += chunk
+                if len(body) > _MAX_ANSWER_BYTES:
+                    raise Oversized("bytes", len(body), _MAX_ANSWER_BYTES)
+        if response.is_success:
+            return parse_json(body, "answer")
+        problem = parse_json(body, "answer") if body.startswith(b"{") else None
+        detail = f" {problem.get('detail')!r:.200}" if isinstance(problem, Mapping) else ""
+        raise Unavailable(f"HTTP {response.status_code}{detail}")

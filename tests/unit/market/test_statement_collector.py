@@ -1,0 +1,86 @@
+"""A quorum's statement from reporters that lag, lie or hang."""
+
+from __future__ import annotations
+
+import asyncio
+
+import httpx
+import pytest
+
+from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
+from rackstream.domain.signing.signatures import Signer, recover
+from rackstream.errors import NoStatement
+from rackstream.market.statement_collector import StatementCollector
+from tests.support.gpu_leases import NOAH, START, answer_of, lease_of
+
+DOMAIN = leases_domain(31337, NOAH)
+*REPORTERS, STRANGER = (Signer(bytes([number]) * 32) for number in range(1, 6))
+A, B, C, D = REPORTERS
+
+
+def states(signer, *, hours=10, an_hour=60, lease_id=1):
+    async def answer(until):
+        until = min(until, START + hours)
+        statement = LeaseStatement(lease_id, START, until, an_hour * (until - START))
+        return httpx.Response(200, json=answer_of(signer, statement, DOMAIN))
+
+    return answer
+
+
+def responds(status, content):
+    async def answer(_until):
+        return httpx.Response(status, content=content)
+
+    return answer
+
+
+async def hangs(_until):
+    await asyncio.Event().wait()
+
+
+async def is_down(_until):
+    raise httpx.ConnectError("refused")
+
+
+async def collect(*answers):
+    async def route(request):
+        return await answers[request.url.port - 1](int(request.url.params["until"]))
+
+    urls = [f"http://reporter:{number + 1}/" for number in range(len(answers))]
+    async with httpx.AsyncClient(transport=httpx.MockTransport(route)) as http:
+        collector = StatementCollector(http, urls, DOMAIN)
+        return await collector.collect(lease_of(1), START + 10, [one.address for one in REPORTERS])
+
+
+FAULTS = {
+    "10 GPU-seconds missing in 10 h": states(D, an_hour=1),
+    "600 GPU-seconds": states(A),
+    "which is no reporter": states(STRANGER),
+    "a statement of lease 2": states(D, lease_id=2),
+    "HTTP 404 'Not Found'": responds(404, b'{"detail": "Not Found"}'),
+    "HTTP 502": responds(502, b"<html>"),
+    "expected an object": responds(200, b"[]"),
+    "at most 8192": responds(200, b" " * 10_000),
+    "ConnectError": is_down,
+}
+
+
+@pytest.mark.parametrize("fault", [*FAULTS.values(), hangs, states(D, hours=1)])
+async def test_collect__one_of_four_faulty__has_the_signatures_of_the_others(fault):
+    agreed = await collect(fault, states(A), states(B), states(C))
+    assert agreed.statement == (1, START, START + 10, 600)
+    digest, signatures = agreed.statement.message(DOMAIN).digest, agreed.signatures
+    signers = [recover(digest, signatures[at : at + 65]) for at in range(0, len(signatures), 65)]
+    assert sorted(signers) == sorted(one.address for one in (A, B, C))
+
+
+@pytest.mark.parametrize("reason", FAULTS)
+async def test_collect__only_two_agree__says_what_the_third_answered(reason):
+    with pytest.raises(NoStatement, match=f"from 3 reporters.*reporter:3: .*{reason}"):
+        await collect(states(A), states(B), FAULTS[reason])
+
+
+@pytest.mark.parametrize(("fourth", "hours"), [(states(D), 8), (states(D, an_hour=0), 6)])
+async def test_collect__reporters_have_different_hours__takes_those_of_a_quorum(fourth, hours):
+    agreed = await collect(states(A), states(B, hours=8), states(C, hours=6), fourth)
+    assert agreed.statement == (1, START, START + hours, 60 * hours)
