@@ -208,7 +208,11 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
     function _checkAscending(bytes32[] calldata gpuIds) private pure {
         bytes32 previous = 0;
         for (uint256 i; i < gpuIds.length; ++i) {
-            bytes32 gpuId = gpuIds[i];
+            bytes32 gpuId;
+            // `gpuIds[i]` without a second bounds check.
+            assembly ("memory-safe") {
+                gpuId := calldataload(add(gpuIds.offset, shl(5, i)))
+            }
             if (gpuId <= previous) revert Leases_GpusNotAscending(i, gpuId);
             previous = gpuId;
         }
@@ -223,9 +227,12 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
         if (from != terms.settledUntilEpoch) {
             revert Leases_WrongStart(statement.leaseId, from, terms.settledUntilEpoch);
         }
-        _checkRange("untilEpoch", until, from + 1, _payableUntil(terms, _currentEpoch()));
-        uint256 gpuSeconds = Epochs.EPOCH_SECONDS * terms.gpus * (until - from);
-        _checkRange("missingGpuSeconds", statement.missingGpuSeconds, 0, gpuSeconds);
+        // `from` is an hour of the lease, and the first check puts `until` above it.
+        unchecked {
+            _checkRange("untilEpoch", until, from + 1, _payableUntil(terms, _currentEpoch()));
+            uint256 gpuSeconds = Epochs.EPOCH_SECONDS * terms.gpus * (until - from);
+            _checkRange("missingGpuSeconds", statement.missingGpuSeconds, 0, gpuSeconds);
+        }
         Quorum.check(statementDigest(statement), signatures, ORACLE.reporters());
         _settle(statement.leaseId, terms, until, statement.missingGpuSeconds, true);
     }
@@ -337,6 +344,7 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
         // Refunds to this contract would be locked in it.
         if (to == address(this)) revert ERC721InvalidReceiver(to);
         from = super._update(to, leaseId, auth);
+        if (from == address(0)) return from;
         Lease storage terms = _leases[leaseId];
         if (terms.ended || _currentEpoch() >= terms.untilEpoch) {
             revert Leases_Over(leaseId, terms.untilEpoch);
@@ -379,13 +387,19 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
         return keccak256(abi.encode(offer));
     }
 
-    function _rentUsd6(Lease memory terms, uint256 hourCount) private pure returns (uint256) {
-        return hourCount * terms.gpus * terms.priceUsd6PerGpuHour;
+    function _rentUsd6(Lease memory terms, uint32 hourCount) private pure returns (uint256) {
+        // Three factors of 32 bits.
+        unchecked {
+            return uint256(hourCount) * terms.gpus * terms.priceUsd6PerGpuHour;
+        }
     }
 
     /// @dev `epoch`, or the end of the lease or of its cluster if that is earlier.
     function _payableUntil(Lease memory terms, uint256 epoch) private view returns (uint256) {
-        return Math.min(epoch, Math.min(terms.untilEpoch, _retiredFrom(terms.clusterId)));
+        uint256 retiredFrom = _retiredFrom(terms.clusterId);
+        if (epoch > retiredFrom) epoch = retiredFrom;
+        if (epoch > terms.untilEpoch) epoch = terms.untilEpoch;
+        return epoch;
     }
 
     /// @dev The hour after the cluster's last; NEVER unless it is Retired.

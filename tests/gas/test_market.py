@@ -1,0 +1,44 @@
+"""The gas of trades and leases, in a ledger of their own. `make gas` updates it."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from ape.api import AccountAPI
+
+from tests.gas.operations_market import LIMITS, measure_leases, measure_trades
+from tests.support.market_contracts import open_markets
+from tests.support.scenario import Scenario
+
+LEDGER = Path(__file__).with_name("ledger_market.json")
+
+
+@pytest.fixture(scope="module")
+def gas(
+    scenario: Scenario,
+    oracle_admin: AccountAPI,
+    holder: AccountAPI,
+    other_holder: AccountAPI,
+    newcomer: AccountAPI,
+) -> dict[str, int]:
+    """Each operation's gas, whole transactions."""
+    markets = open_markets(scenario, oracle_admin, (holder, other_holder))
+    trades = measure_trades(markets, holder, other_holder, newcomer)
+    return trades | measure_leases(markets, holder, other_holder)
+
+
+def test_ledger__every_market_operation__costs_what_is_written(
+    gas: dict[str, int], updating: bool
+) -> None:
+    if updating:
+        LEDGER.write_text(json.dumps(gas, indent=2, sort_keys=True) + "\n", encoding="ascii")
+    assert gas == json.loads(LEDGER.read_text(encoding="ascii"))
+
+
+@pytest.mark.parametrize("operation", sorted(LIMITS))
+def test_ledger__market_operation_with_a_limit__stays_below(
+    gas: dict[str, int], operation: str
+) -> None:
+    assert gas[operation] <= LIMITS[operation]
