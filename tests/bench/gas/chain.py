@@ -11,7 +11,7 @@ from eth_utils.address import to_checksum_address
 from eth_utils.crypto import keccak
 
 from tests.bench.gas.opcodes import Spent, spent
-from tests.support.node import Node, TransactionFailed
+from tests.support.node import Call, Node, TransactionFailed
 
 GAS_LIMIT = 30_000_000
 """Of a transaction, and of a block."""
@@ -86,6 +86,10 @@ class Chain:
         The signature is as in `transfer(address,uint256)`.
         """
         return self.send_data(sender, to, calldata(signature, *arguments))
+
+    def send_call(self, sender: str, call: Call) -> Sent:
+        """The same for one of our contracts, by its ABI."""
+        return self.send_data(sender, str(call.contract.address), bytes.fromhex(call.data[2:]))
 
     def send_data(self, sender: str, to: str, data: bytes) -> Sent:
         """The same with calldata as it is."""

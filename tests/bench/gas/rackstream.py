@@ -91,6 +91,5 @@ class Rackstream(System):
             attestation = self._scenario.attestation(holder, **times)
             signature = sign_attestation(identity, attestation, provider)
             arguments = (tuple(attestation.values()), str(provider.address), signature)
-            data = bytes.fromhex(Call(identity, "attest", arguments).data[2:])
-            chain.send_data(self._ground.issuer, str(identity.address), data)
+            chain.send_call(self._ground.issuer, Call(identity, "attest", arguments))
             self._attested.add(holder)
