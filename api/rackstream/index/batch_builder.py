@@ -13,7 +13,7 @@ from functools import cache
 from itertools import groupby
 from typing import Final
 
-from rackstream.chain.abi import Event, contract_abi, raw_abis
+from rackstream.chain.abi import Event, contract_abi
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import Log
 from rackstream.domain.revenue.share_replay import LEDGER_EVENTS, ShareReplay
@@ -53,9 +53,11 @@ _OWNERS: Final = {
 @cache
 def events_of(contract: str) -> Mapping[bytes, Event]:
     """A contract's events by their first topic; none if this release does not know the contract."""
-    if contract not in raw_abis():
+    try:
+        events = contract_abi(contract).events
+    except KeyError:
         return {}
-    return {event.topic: event for event in contract_abi(contract).events.values()}
+    return {event.topic: event for event in events.values()}
 
 
 @cache
@@ -119,7 +121,8 @@ async def _load(store: ChainIndexStore, replayed: Iterable[_Replayed]) -> _State
         if name == "IncomeDistributed":
             split.add(one.cluster_id)
         elif name in LEDGER_EVENTS:
-            states.ledgers.setdefault(one.cluster_id, ShareReplay())
+            if one.cluster_id not in states.ledgers:
+                states.ledgers[one.cluster_id] = ShareReplay()
             owners |= {(one.cluster_id, one.event.fields[key]) for key in _OWNERS.get(name, ())}
     if split:
         states.splits = await store.splits(split)

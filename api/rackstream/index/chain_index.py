@@ -20,7 +20,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block
 from rackstream.errors import DatabaseBusy, NotStarted, StoreUnavailable
-from rackstream.index.comparison import CALLS_PER_MINUTE, IndexComparison
+from rackstream.index.comparison import ACCOUNTS_PER_MINUTE, IndexComparison
 from rackstream.index.indexer import ChainIndexer
 from rackstream.index.metrics import IndexMetrics
 from rackstream.index.queries import IndexQueries
@@ -175,7 +175,7 @@ class ChainIndex:
 
     async def _compare(self) -> None:
         while True:
-            await asyncio.sleep(60 / CALLS_PER_MINUTE)
+            await asyncio.sleep(60 / ACCOUNTS_PER_MINUTE)
             if self._indexer.behind_blocks <= _STATE_BLOCKS:
                 await self._comparison.compare_next()
 

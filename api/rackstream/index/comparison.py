@@ -1,8 +1,8 @@
 """Compares accounts in the index with what their contracts report.
 
-Each account takes one call, so that the number of calls per minute is fixed. Half of them are for
-accounts that changed recently, the others for a random one. An account that differs is compared
-again until it agrees.
+A comparison covers the account's shares and income, the sums of its payments, and how its cluster's
+income was split. Their number per minute is fixed. Half of them are for accounts that changed
+recently, the others for a random one. An account that differs is compared again until it agrees.
 
 The index is final, the node's newest state is not. Both are therefore compared at the last block in
 the index, whose state every node still has.
@@ -10,23 +10,27 @@ the index, whose state every node still has.
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.contracts import CapitalProceeds, ClusterShare, Waterfall
+from rackstream.domain.revenue.earned_income import IncomeIndex
+from rackstream.domain.revenue.share_replay import IncomeAccount
 from rackstream.domain.revenue.stream_attribution import Earner
+from rackstream.index.batch_builder import SHARE
 from rackstream.index.metrics import IndexMetrics
-from rackstream.store.chain_index import ChainIndexStore, IndexBatch, IndexedBlock
+from rackstream.store.chain_index import ChainIndexStore, IndexBatch, IndexedBlock, SplitTotals
 from rackstream.types import Address, ClusterId
 
 _log = structlog.get_logger(__name__)
 
-CALLS_PER_MINUTE: Final = 30
+ACCOUNTS_PER_MINUTE: Final = 30
 
 _RECENT: Final = 256
 """Changed accounts that wait for their comparison. Older ones are dropped."""
@@ -46,6 +50,9 @@ class _Figures(NamedTuple):
     earning_shares: int
     claimed_usd6: int
     earned: int
+    income_payments_usd6: int
+    capital_payments_usd6: int
+    split: SplitTotals
 
 
 class IndexComparison:
@@ -61,7 +68,7 @@ class IndexComparison:
 
     def note(self, batch: IndexBatch) -> None:
         """Compare the accounts that changed in this batch soon."""
-        for cluster_id, key in batch.accounts:
+        for cluster_id, key in list(batch.accounts)[-_RECENT:]:
             one = ComparedAccount(cluster_id, key)
             if one not in self._recent:
                 self._recent.append(one)
@@ -75,16 +82,20 @@ class IndexComparison:
     async def compare(self, account: ComparedAccount) -> bool:
         """Whether an account agrees with its contract. Logs and counts a difference."""
         position = await self._store.position()
-        contracts = await self._store.contracts()
-        share = next((one for one in contracts if one.cluster_id == account.cluster_id), None)
-        if position is None or share is None:
+        contracts = [
+            one
+            for one in await self._store.contracts()
+            if one.cluster_id in (None, account.cluster_id)
+        ]
+        addresses = {one.name: one.address for one in contracts}
+        if position is None or SHARE not in addresses:
             # A reorganisation has removed the share.
             self._agrees(account)
             return True
-        if share.next_block is not None:
+        if any(one.next_block is not None for one in contracts):
             return True
         indexed = await self._indexed(account, position)
-        reported = await self._reported(account, share.address, position)
+        reported = await self._reported(account, addresses, position.number)
         if await self._store.position() != position:
             # The account may have changed in between; it will be compared again.
             self._recent.append(account)
@@ -138,21 +149,39 @@ class IndexComparison:
     async def _indexed(self, account: ComparedAccount, position: IndexedBlock) -> _Figures:
         cluster_id, key = account
         accounts = (await self._store.accounts([(cluster_id, key.owner)])).get(cluster_id, {})
-        streams = await self._store.streams([cluster_id])
-        if key not in accounts or cluster_id not in streams:
-            return _Figures(0, 0, 0, 0)
-        state = accounts[key]
-        earned = state.earned(streams[cluster_id].at(position.time))
-        return _Figures(state.balance, state.income.units, state.claimed_usd6, earned)
+        state = accounts.get(key, IncomeAccount())
+        stream = (await self._store.streams([cluster_id])).get(cluster_id, IncomeIndex())
+        income, capital = await self._store.paid(cluster_id, key)
+        return _Figures(
+            state.balance,
+            state.income.units,
+            state.claimed_usd6,
+            state.earned(stream.at(position.time)),
+            # Those of a lost wallet are compared with its successor's.
+            0 if state.successor else income,
+            capital,
+            (await self._store.splits([cluster_id])).get(cluster_id, SplitTotals()),
+        )
 
     async def _reported(
-        self, account: ComparedAccount, address: Address, position: IndexedBlock
+        self, account: ComparedAccount, addresses: Mapping[str, Address], block: int
     ) -> _Figures:
-        share, (owner, payee) = ClusterShare(self._client, address), account.key
+        cluster_id, (owner, payee) = account
+        share = ClusterShare(self._client, addresses[SHARE])
+        waterfall = Waterfall(self._client, addresses["Waterfall"])
+        income = await waterfall.state(cluster_id, block=block)
+        split = SplitTotals(
+            income.operator_assigned, income.tranches_assigned, income.reserve_assigned,
+            income.holders_assigned,
+        )  # fmt: skip
         if payee is not None:
-            interest = await share.interest_state(owner, payee, block=position.number)
-            return _Figures(0, interest.units, interest.claimed_usd6, interest.earned)
-        state = await share.account_state(owner, block=position.number)
-        return _Figures(
-            state.balance, state.balance - state.assigned, state.claimed_usd6, state.earned
+            interest = await share.interest_state(owner, payee, block=block)
+            claimed = interest.claimed_usd6
+            return _Figures(0, interest.units, claimed, interest.earned, claimed, 0, split)
+        proceeds = CapitalProceeds(self._client, addresses["CapitalProceeds"])
+        state, capital = await asyncio.gather(
+            share.account_state(owner, block=block),
+            proceeds.read("capitalPaidUsd6", cluster_id, owner, block=block),
         )
+        earning, claimed = state.balance - state.assigned, state.claimed_usd6
+        return _Figures(state.balance, earning, claimed, state.earned, claimed, capital, split)

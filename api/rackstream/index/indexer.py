@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
-from itertools import chain
 from typing import Final
 
 import structlog
@@ -143,7 +142,7 @@ class ChainIndexer:
     async def _add_contracts(self) -> None:
         """Follow the contracts in the deployment record."""
         try:
-            records = self._load_deployment().contracts
+            deployment = self._load_deployment()
         except RackstreamError as error:
             _log.warning("deployment record not read", reason=error.message)
             return
@@ -153,7 +152,7 @@ class ChainIndexer:
                 record.address, name, None, record.block,
                 None if self.position is None else record.block,
             )
-            for name, record in records.items()
+            for name, record in {**deployment.previews, **deployment.contracts}.items()
             if name not in NOT_INDEXED and record.address not in known
         )  # fmt: skip
 
@@ -172,8 +171,8 @@ class ChainIndexer:
         last = min(position.number, first + self._range_blocks - 1, *(at - 1 for at in starts[1:]))
         batch, following = IndexBatch(), None
         if first <= position.number:
-            batch, _ = await self._read(chosen, first, last)
-            following = last + 1 if last < position.number else None
+            batch, end = await self._read(chosen, first, last)
+            following = end.number + 1 if end.number < position.number else None
         batch.progress = dict.fromkeys(chosen, following)
         await self._store.advance(batch, None)
         self._on_batch(batch)
@@ -193,27 +192,42 @@ class ChainIndexer:
     async def _read(
         self, contracts: Mapping[Address, IndexedContract], first: int, last: int
     ) -> tuple[IndexBatch, Block]:
-        """What these blocks add to the index, and the last one."""
-        end = await self._client.block(last)
+        """What these blocks add to the index, and the last one that was read: an earlier one than
+        `last` if there are too many events.
+        """
+        planned = await self._client.block(last)
         addresses = list(contracts)
         groups = await map_concurrently(
-            lambda at: self._client.logs(
-                addresses=addresses[at : at + MAX_ADDRESSES],
-                topics=[],
-                from_block=first,
-                to_block=last,
-            ),
+            lambda at: self._logs(addresses[at : at + MAX_ADDRESSES], first, last),
             range(0, len(addresses), MAX_ADDRESSES),
             _PARALLEL,
         )
-        logs = sorted(chain.from_iterable(groups), key=lambda one: (one.block_number, one.index))
-        self._adapt_range(last - first + 1, len(logs))
+        reached = min(until for _, until in groups)
+        end = planned if reached == last else await self._client.block(reached)
+        logs = [log for found, _ in groups for log in found if log.block_number <= reached]
+        logs.sort(key=lambda one: (one.block_number, one.index))
+        self._adapt_range(reached - first + 1, len(logs))
         blocks = await self._blocks_of(logs)
-        await self._check_unchanged(end, blocks)
+        await self._check_unchanged(planned, blocks)
         times = {one.number: one.time for one in blocks}
         batch = await build_batch(self._store, contracts, logs, times)
         batch.blocks = blocks
         return batch, end
+
+    async def _logs(
+        self, addresses: Sequence[Address], first: int, last: int
+    ) -> tuple[list[Log], int]:
+        """The events of whole blocks, and the last of these blocks. A range grows while nothing
+        happens, so it can contain any number of events; reading stops once there are too many.
+        """
+        found = list[Log]()
+        async for log in self._client.past_logs(
+            addresses=addresses, topics=[], from_block=first, to_block=last
+        ):
+            if len(found) > 2 * RANGE_EVENTS and log.block_number > found[-1].block_number:
+                return found, log.block_number - 1
+            found.append(log)
+        return found, last
 
     def _adapt_range(self, blocks: int, found: int) -> None:
         if found > 2 * RANGE_EVENTS:

@@ -17,13 +17,14 @@ from typing import Any, Final, Self
 
 from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.signing.codec import parse_address
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import Malformed, NotStarted, OutOfRange
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.index.batch_builder import events_of
 from rackstream.store.chain_index import IndexedBlock
 from rackstream.store.database import Database
 from rackstream.store.index_reader import EventPlace, IndexedAccount, IndexReader, IndexSnapshot
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.types import Address, ClusterId, Digest, Epoch
 
 MAX_PAGE: Final = 1_000
 """The most entries per page."""
@@ -258,6 +259,16 @@ class IndexQueries:
             )
             for day, (before, after) in zip(calendar, pairwise(totals), strict=False)
         ]
+
+    async def cluster_hours(
+        self, cluster_id: ClusterId, hours: int, until: IndexedBlock
+    ) -> dict[Epoch, ClusterFigures]:
+        """The figures of a cluster's last hours that were final at a block, oldest first."""
+        _check("hours", hours, MAX_PAGE)
+        async with self._snapshot() as index:
+            found = await index.final_hours(cluster_id, until.number, hours)
+        events = (_decoded("MetricsOracle", *one) for one in reversed(found))
+        return {fields["epoch"]: ClusterFigures.unpack(fields["figures"]) for _, fields in events}
 
     async def account_days(
         self,

@@ -115,6 +115,64 @@ _BY_BLOCK: Final = (
     tables.income_payments,
 )
 
+# Both statements find an account's newest row by the primary key. With `until_block is null`,
+# PostgreSQL visits every row that was replaced since the last vacuum, and each batch takes longer
+# than the one before. An owner's accounts are found one by one, in descending order of the payees.
+_NEWEST_ACCOUNTS: Final = """
+with recursive found as (
+    select newest.* from unnest(cast(:clusters as bigint[]), cast(:owners as bytea[]))
+        wanted(cluster_id, owner), lateral (
+        select * from income_accounts where cluster_id = wanted.cluster_id and owner = wanted.owner
+        order by payee desc, block_number desc limit 1
+    ) newest
+    union all
+    select newest.* from found, lateral (
+        select * from income_accounts where cluster_id = found.cluster_id and owner = found.owner
+            and payee < found.payee
+        order by payee desc, block_number desc limit 1
+    ) newest where found.payee <> ''
+)
+select * from found
+"""
+
+_SUPERSEDE: Final = """
+update income_accounts a set until_block = changed.block_number
+from unnest(
+    cast(:clusters as bigint[]), cast(:owners as bytea[]), cast(:payees as bytea[]),
+    cast(:blocks as bigint[])
+) changed(cluster_id, owner, payee, block_number), lateral (
+    select ctid from income_accounts where cluster_id = changed.cluster_id
+        and owner = changed.owner and payee = changed.payee
+    order by block_number desc limit 1
+) newest
+where a.ctid = newest.ctid
+"""
+
+# A wallet that replaces a lost one takes over what that one has claimed, but not its capital.
+_PAID_TO_OWNER: Final = """
+with recursive family(account) as (
+    select cast(:owner as bytea)
+    union
+    select lost.owner from family join income_accounts lost on lost.successor = family.account
+        where lost.cluster_id = :cluster_id and lost.until_block is null
+)
+select sum(amount_usd6) filter (where kind = 'income'),
+    sum(amount_usd6) filter (where kind = 'capital' and account = :owner)
+from income_payments where cluster_id = :cluster_id and account = any(array(table family))
+"""
+
+# Payments of assigned income name the payee, but not the owner.
+_PAID_TO_PAYEE: Final = """
+select (
+    select coalesce(sum(amount_usd6), 0) from income_payments
+        where account = :payee and cluster_id = :cluster_id and kind = 'assigned'
+) - (
+    select coalesce(sum(claimed_usd6), 0) from income_accounts
+        where payee = :payee and payee <> '' and until_block is null
+        and cluster_id = :cluster_id and owner <> :owner
+), 0
+"""
+
 
 class ChainIndexStore:
     """The only writer of the index."""
@@ -173,20 +231,23 @@ class ChainIndexStore:
     ) -> dict[ClusterId, dict[Earner, IncomeAccount]]:
         """The newest state of all accounts of these owners, by cluster."""
         pairs = list(owners)
-        query = (
-            "select a.* from unnest(cast(:clusters as bigint[]), cast(:owners as bytea[]))"
-            " wanted(cluster_id, owner) join income_accounts a on a.owner = wanted.owner"
-            " and a.cluster_id = wanted.cluster_id and a.until_block is null"
-        )
         values = {
             "clusters": [cluster for cluster, _ in pairs],
             "owners": [address_bytes(owner) for _, owner in pairs],
         }
         found: dict[ClusterId, dict[Earner, IncomeAccount]] = {}
         async with self.database.reading() as connection:
-            for row in await connection.execute(text(query), values):
+            for row in await connection.execute(text(_NEWEST_ACCOUNTS), values):
                 found.setdefault(row.cluster_id, {})[key_of(row)] = account_of(row)
         return found
+
+    async def paid(self, cluster_id: ClusterId, key: Earner) -> tuple[int, int]:
+        """The sums of an account's payments of income and of capital, in 10⁻⁶ dollars."""
+        query = _PAID_TO_OWNER if key.payee is None else _PAID_TO_PAYEE
+        values = {"cluster_id": cluster_id, "owner": address_bytes(key.owner), "payee": _payee(key)}
+        async with self.database.reading() as connection:
+            income, capital = (await connection.execute(text(query), values)).one()
+        return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
         """An account of the first owner from these 20 bytes on, or of the first of all; None if
@@ -320,14 +381,7 @@ async def _supersede(connection: AsyncConnection, batch: IndexBatch) -> None:
     """Close the newest rows of accounts that the batch changes."""
     keys = list(batch.accounts)
     await connection.execute(
-        text(
-            "update income_accounts a set until_block = changed.block_number from"
-            " unnest(cast(:clusters as bigint[]), cast(:owners as bytea[]),"
-            " cast(:payees as bytea[]), cast(:blocks as bigint[]))"
-            " changed(cluster_id, owner, payee, block_number)"
-            " where a.owner = changed.owner and a.cluster_id = changed.cluster_id"
-            " and a.payee = changed.payee and a.until_block is null"
-        ),
+        text(_SUPERSEDE),
         {
             "clusters": [cluster_id for cluster_id, _ in keys],
             "owners": [address_bytes(key.owner) for _, key in keys],

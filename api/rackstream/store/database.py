@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any, Final, LiteralString
 
 import psycopg
-from sqlalchemy import Connection, Row, create_engine, insert, inspect, select, text
+from sqlalchemy import Connection, Row, create_engine, event, insert, inspect, select, text
+from sqlalchemy.engine.interfaces import DBAPIConnection
 from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
@@ -28,7 +29,7 @@ from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
-HEAD: Final = "0015"
+HEAD: Final = "0016"
 """The newest migration."""
 
 POOL_SIZE: Final = 8
@@ -102,6 +103,7 @@ class Database:
             pool_pre_ping=True,
             connect_args={"connect_timeout": CONNECT_TIMEOUT_SECONDS},
         )
+        event.listen(self._engine.sync_engine, "connect", _disable_jit)
         self._pipe = CommitConnection(self._connect)
         self._lease: AsyncConnection | None = None
         self._has_sessions = False
@@ -309,6 +311,14 @@ def migrate(url: str) -> None:
 def revisions() -> frozenset[str]:
     """The ids of all migrations in this release."""
     return frozenset(path.name.split("_")[0] for path in (MIGRATIONS / "versions").glob("*_*.py"))
+
+
+def _disable_jit(connection: DBAPIConnection, _: object) -> None:
+    """PostgreSQL takes a third of a second to compile a query with many index look-ups, which runs
+    in milliseconds. Poolers refuse this setting as an option of the connection.
+    """
+    connection.cursor().execute("set jit = off")
+    connection.commit()
 
 
 def _revision(connection: Connection) -> str | None:

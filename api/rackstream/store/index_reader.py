@@ -26,6 +26,7 @@ from rackstream.store.chain_index import (
     stream_of,
 )
 from rackstream.store.database import Database
+from rackstream.store.tables import IS_FINAL_HOUR
 from rackstream.types import Address, ClusterId, Digest
 
 EventPlace = tuple[int, int]
@@ -229,6 +230,18 @@ class IndexSnapshot:
             cluster_id=cluster_id, blocks=list(blocks),
         )  # fmt: skip
         return [SplitTotals() if row.cluster_id is None else split_of(row) for row in rows]
+
+    async def final_hours(
+        self, cluster_id: ClusterId, block: int, limit: int
+    ) -> list[tuple[bytes, bytes]]:
+        """Topics and data of a cluster's events `FiguresFinal` until a block, newest first."""
+        rows = await self._rows(
+            f"select topics, data from chain_events where {IS_FINAL_HOUR}"  # noqa: S608
+            " and cluster_id = :cluster_id and block_number <= :block_number"
+            " order by block_number desc, log_index desc limit :limit",
+            cluster_id=cluster_id, block_number=block, limit=limit,
+        )  # fmt: skip
+        return [(row.topics, row.data) for row in rows]
 
     async def payments(
         self, account: Address, before: EventPlace | None, limit: int

@@ -450,6 +450,12 @@ chain_blocks: Final = Table(
     Column("mined_at", BigInteger, nullable=False, index=True),
 )
 
+IS_FINAL_HOUR: Final = (
+    "substr(topics, 1, 32) ="
+    r" '\xc9ce4c7711284d8fdc3152420dbd0ec1d19076023b477340b7ef57fd772a4c01'::bytea"
+)
+"""The condition for the oracle's event `FiguresFinal`."""
+
 chain_events: Final = Table(
     "chain_events",
     metadata,
@@ -463,6 +469,13 @@ chain_events: Final = Table(
     Column("topics", LargeBinary, nullable=False),
     Column("data", LargeBinary, nullable=False),
     Index(None, "cluster_id", "block_number", "log_index"),
+    Index(
+        "ix_chain_events_final_hours",
+        "cluster_id",
+        "block_number",
+        "log_index",
+        postgresql_where=text(IS_FINAL_HOUR),
+    ),
 )
 
 income_streams: Final = Table(

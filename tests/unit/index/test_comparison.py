@@ -129,3 +129,32 @@ async def test_compare_next__accounts_that_changed__come_first(
 
     (found,) = comparison.different
     assert found.key.owner in {address(one) for one in owners[:2]}
+
+
+async def test_compare__payment_or_split_was_tampered_with__finds_each(
+    scenario: Scenario,
+    indexer: ChainIndexer,
+    comparison: IndexComparison,
+    database: Database,
+    holder: AccountAPI,
+    customer: AccountAPI,
+) -> None:
+    cluster_id, share = scenario.live_cluster([holder], [30 * SHARE])
+    earn(scenario, customer, cluster_id)
+    chain.mine(timestamp=int(chain.pending_timestamp) + 50_000)
+    share.claim(sender=holder)
+    await indexer.run_once()
+    account = ComparedAccount(cluster_id, Earner(address(holder)))
+    parts = ("operator", "lenders", "reserve", "holders")
+    changes = [
+        "update income_payments set amount_usd6 = amount_usd6 + {0}",
+        "insert into income_payments select block_number, 100 + {0}, cluster_id, 'capital',"
+        " account, paid_to, {0} from income_payments where kind = 'income'",
+        *(f"update income_splits set {part}_usd6 = {part}_usd6 + {{0}}" for part in parts),
+    ]
+
+    for change in changes:
+        for units, agrees in ((1, False), (-1, True)):
+            async with database.writing() as connection:
+                await connection.execute(text(change.format(units)))
+            assert await comparison.compare(account) is agrees, change

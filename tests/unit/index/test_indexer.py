@@ -20,7 +20,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.domain.revenue.stream_attribution import Earner
 from rackstream.index.indexer import ChainIndexer
 from rackstream.index.queries import IndexQueries
-from rackstream.store.chain_index import ChainIndexStore
+from rackstream.store.chain_index import ChainIndexStore, IndexBatch
 from rackstream.store.database import Database
 from tests.support.enforcement import ALL, attest_replacement, let_take, open_registered_share
 from tests.support.income import OpenShare
@@ -54,7 +54,10 @@ async def assert_agrees(ground: OpenShare, database: Database, owners: list[Acco
         own = found.pop(Earner(address(owner)))
         assert (own.balance, own.balance - own.income.units) == (state.balance, state.assigned)
         assert (own.claimed_usd6, own.earned(index)) == (state.claimedUsd6, state.earned)
+        paid, _ = await store.paid(cluster, Earner(address(owner)))
+        assert own.successor or paid == state.claimedUsd6
     for key, interest in found.items():
+        assert await store.paid(cluster, key) == (interest.claimed_usd6, 0)
         state = share.interestState(key.owner, key.payee, block_identifier=head.number)
         assert (interest.income.units, interest.earned(index), interest.claimed_usd6) == tuple(
             state
@@ -272,4 +275,29 @@ async def test_run_once__interrupted_again_and_again__continues_where_it_was(
     await work
 
     assert interruptions > 3
+    await assert_agrees(ground, database, [holder, other_holder])
+
+
+async def test_run_once__range_with_too_many_events__is_stored_in_parts(
+    ground: OpenShare,
+    client: ChainClient,
+    deployment: Deployment,
+    database: Database,
+    holder: AccountAPI,
+    other_holder: AccountAPI,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("rackstream.index.indexer.RANGE_EVENTS", 2)
+    monkeypatch.setattr("rackstream.index.indexer.MAX_ADDRESSES", 2)
+    ground.scenario.issue(ground.share, [holder, other_holder], [SHARE, SHARE])
+    for units in range(1, 13):
+        ground.share.transfer(other_holder, units, sender=holder)
+    batches, store = list[IndexBatch](), ChainIndexStore(database)
+
+    await ChainIndexer(
+        client, lambda: deployment, store, depth=0, on_batch=batches.append
+    ).run_once()
+
+    sizes = [sum(one.contract == ground.share.address for one in it.events) for it in batches]
+    assert max(sizes) <= 6 < sum(sizes)
     await assert_agrees(ground, database, [holder, other_holder])

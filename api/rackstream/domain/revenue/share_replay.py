@@ -7,7 +7,7 @@ result agrees with `accountState` and `interestState` to the last fraction of a 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
@@ -57,7 +57,12 @@ class IncomeAccount:
 
     def copy(self) -> IncomeAccount:
         """The account as it is now."""
-        return replace(self, income=replace(self.income), pledged=dict(self.pledged))
+        # The index copies an account for nearly every event; `dataclasses.replace` is much slower.
+        income = EarnedIncome(self.income.units, self.income.earned, self.income.index)
+        return IncomeAccount(
+            self.balance, income, self.claimed_usd6, self.inherited, self.successor,
+            dict(self.pledged),
+        )  # fmt: skip
 
 
 @dataclass(slots=True)
