@@ -38,7 +38,7 @@ PATHS: Final = {
 }
 
 
-async def _faults(page: Page) -> list[str]:
+async def faults(page: Page) -> list[str]:
     """The accessibility rules that the page breaks, and where."""
     await page.evaluate(AXE.read_text())
     found = await page.evaluate("axe.run()")
@@ -58,7 +58,7 @@ async def test_pages__in_each_look__are_accessible_and_fit(
         await page.goto(path.format(holder.address))
         await page.screenshot(path=SCREENSHOTS / f"{name}-{look}.png", full_page=True)
 
-        assert await _faults(page) == []
+        assert await faults(page) == []
         # Nothing is wider than the window.
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
@@ -77,7 +77,7 @@ async def test_portfolio__without_javascript__says_how_to_claim(
     assert await page.locator(f"text={HOSTILE_NAME}").count() >= 3
 
 
-async def _shown_usd6(page: Page) -> int:
+async def shown_usd6(page: Page) -> int:
     """The amount on the page at this moment, in units."""
     shown = await page.locator(".amount [data-rates]").inner_text()
     return int(shown.replace("$", "").replace(",", "").replace(".", ""))
@@ -93,7 +93,7 @@ async def test_portfolio__at_each_renewal__equals_the_contracts_answer(
         async with page.expect_response("**/portfolio/*"):
             await page.clock.fast_forward(31_000)
         await expect(page.locator("footer")).to_contain_text(f"block {newest} ")
-        assert await _shown_usd6(page) == pytest.approx(market.ready(holder), abs=1)
+        assert await shown_usd6(page) == pytest.approx(market.ready(holder), abs=1)
 
 
 async def test_portfolio__server_is_down__says_since_when(

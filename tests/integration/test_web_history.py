@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 
@@ -154,3 +155,16 @@ async def test_history__without_a_database__is_said(market: Market, holder: Acco
     await client.close()
 
     assert (answer.status_code, answer.json()["code"]) == (404, "no-history")
+
+
+async def test_cluster__final_hours__add_up_to_the_oracles_meter(
+    api: httpx.AsyncClient, market: Market
+) -> None:
+    await _current(api, "/v1/clusters/1/holders")
+
+    answer = await api.get("/cluster/1")
+
+    table = answer.text.partition("The machine by hour")[2].partition("</table>")[0]
+    energy = [int(one.replace(".", "")) for one in re.findall(r"([\d.]+)</td></tr>", table)]
+    assert sum(energy) == market.scenario.system.oracle.reading(1).energyWh > 0
+    assert answer.headers["content-encoding"] == "gzip"

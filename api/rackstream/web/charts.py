@@ -5,12 +5,14 @@ The stylesheet has the colours. Templates insert charts unescaped: texts are esc
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from decimal import Decimal
 from html import escape
-from itertools import accumulate, pairwise
+from itertools import accumulate, count, groupby
+from math import ceil
 from typing import Final
 
-_LANE: Final = 84
+_LANE: Final = 80
 _THICKEST: Final = 62
 
 
@@ -68,38 +70,57 @@ def flow(parts: Mapping[str, int]) -> str:
     return _svg(height, "", _stretched(100, height, paths))
 
 
-def steps(values: Sequence[float], labels: Iterable[tuple[int, str]], text: str) -> str:
-    """Values that hold for a whole slot, above an axis with `labels` of slots."""
-    height, top = 96, max(values) or 1.0
-    heights = [height * (1 - value / top) for value in values]
-    line = f"M0 {heights[0]:.2f}H1"
-    for slot, (before, after) in enumerate(pairwise(heights), start=2):
-        line += f"V{after:.2f}H{slot}" if after != before else f"H{slot}"
-    area = f"M0 {height}V{line[3:]}V{height}Z"
+def _in_dollars(usd6: int) -> str:
+    return f"${usd6 / 10**6:.2f}" if usd6 % 10**6 and not usd6 % 10**4 else f"${brief(usd6, 6)}"
+
+
+def brief(units: int, decimals: int) -> str:
+    """A number for an axis, such as 0.5 or 20k, of `units` × 10^−`decimals`."""
+    number = Decimal(units).scaleb(-decimals)
+    power, suffix = (6, "M") if number >= 10**6 else (3, "k") if number >= 10**3 else (0, "")
+    return f"{number.scaleb(-power).normalize():f}{suffix}"
+
+
+def steps(
+    values: Sequence[float | None],
+    labels: Iterable[tuple[int, str]],
+    text: str,
+    *,
+    words: Callable[[int], str] = _in_dollars,
+    lines: Sequence[int] = (),
+    height: int = 96,
+    is_past: bool = False,
+) -> str:
+    """Values that hold for a whole slot, above an axis with `labels` of slots. None is a gap.
+
+    `lines` are the values of the grid, which `words` labels; by default round ones from zero on.
+    """
+    lines = lines or _round_values(max(value or 0 for value in values))
+    look, paths = "" if is_past else " later", ""
+    known = [(slot, value) for slot, value in enumerate(values) if value is not None]
+    # Between two gaps, slot and number grow together.
+    for _, run in groupby(enumerate(known), lambda one: one[1][0] - one[0]):
+        points = [(slot, _level(value, lines, height)) for _, (slot, value) in run]
+        first, start = points[0]
+        line = "".join(f"V{level:.2f}H{slot + 1}" for slot, level in points)
+        paths += (
+            f'<path class="area{look}" d="M{first} {height}{line}V{height}Z"/>'
+            f'<path class="line{look}" d="M{first} {start:.2f}{line}"/>'
+        )
     axis = "".join(
         f'<text class="label{" first" if slot == 0 else " last" if slot == len(values) else ""}"'
         f' x="{_percent(slot, len(values))}" y="{height + 17}">{escape(label)}</text>'
         for slot, label in labels
     )
-    return _svg(
-        height,
-        text,
-        f'<line class="grid" x2="100%" y1="{height}" y2="{height}"/>'
-        + _stretched(
-            len(values),
-            height,
-            f'<path class="area later" d="{area}"/><path class="line later" d="{line}"/>',
-        )
-        + axis,
-    )
+    return _plot(height, text, lines, words, _stretched(len(values), height, paths) + axis)
 
 
 def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
-    """A bar for each slot, of parts by their names, the first one at the top. The last slot is not
-    over yet. Amounts below zero are only in the table beside the chart.
+    """A bar for each slot, of 10⁻⁶ dollars by their names, the first one at the top. The last slot
+    is not over yet. Amounts below zero are only in the table beside the chart.
     """
-    height, whole = 120, max(sum(max(part, 0) for part in column.values()) for column in columns)
-    body = f'<line class="grid" x2="100%" y1="{height}" y2="{height}"/>'
+    lines = _round_values(max(sum(max(part, 0) for part in one.values()) for one in columns))
+    height, whole, body = 150, lines[-1], ""
     whole_width = 100 * len(columns)
     width = _percent(76, whole_width)
     for slot, column in enumerate(columns):
@@ -116,7 +137,32 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
     first, last = map(escape, ends)
     body += f'<text class="label first" x="0" y="{height + 17}">{first}</text>'
     body += f'<text class="label last" x="100%" y="{height + 17}">{last}</text>'
-    return _svg(height, text, body)
+    return _plot(height, text, lines, _in_dollars, body)
+
+
+def _round_values(highest: float) -> range:
+    """At most four round values from zero to `highest` or above."""
+    sizes = (digit * 10**power for power in count() for digit in (1, 2, 5))
+    step = next(size for size in sizes if 3 * size >= highest)
+    return range(0, max(ceil(highest), 1) + step, step)
+
+
+def _level(value: float, lines: Sequence[int], height: int) -> float:
+    return height * (lines[-1] - value) / (lines[-1] - lines[0])
+
+
+def _plot(
+    height: int, text: str, lines: Sequence[int], words: Callable[[int], str], body: str
+) -> str:
+    """A chart in front of grid lines, whose labels are in the margin."""
+    grid = ""
+    for value in lines:
+        level = round(_level(value, lines, height))
+        grid += (
+            f'<line class="grid" x2="100%" y1="{level}" y2="{level}"/>'
+            f'<text class="last" x="-8" y="{level + 4}">{escape(words(value))}</text>'
+        )
+    return f'<div class="plots">{_svg(height, text, grid + body)}</div>'
 
 
 def _svg(height: int, text: str, body: str) -> str:

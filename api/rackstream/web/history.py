@@ -17,6 +17,7 @@ from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
 from rackstream.index.queries import ClusterDay, EventPosition, IncomePayment, IndexQueries, day_of
 from rackstream.types import Address, ClusterId
 from rackstream.web import charts
+from rackstream.web.machine_hours import HOURS, MachineHours
 from rackstream.web.wording import date_of
 
 _log = structlog.get_logger("rackstream.web")
@@ -28,13 +29,14 @@ NEWEST_PAYMENTS: Final = 10
 @dataclass(frozen=True)
 class ClusterHistory:
     """A cluster's income until block `block`, by day with some, newest first, and a chart of the
-    last 30 days.
+    last 30 days. `hours` is None before the first final one.
     """
 
     block: int
     days: Sequence[ClusterDay]
     has_lenders: bool
     chart: str
+    hours: MachineHours | None
 
 
 @dataclass(frozen=True)
@@ -62,12 +64,15 @@ async def cluster_history(
         return None
     try:
         position = await queries.position()
-        days = await queries.cluster_days(cluster_id, DAYS, until=position)
+        days, hours = await asyncio.gather(
+            queries.cluster_days(cluster_id, DAYS, until=position),
+            queries.cluster_hours(cluster_id, HOURS, position),
+        )
     except (StoreUnavailable, NotStarted) as error:
         _left_out(error)
         return None
     columns = [_parts(day) for day in days]
-    if not any(any(column.values()) for column in columns):
+    if not hours and not any(any(column.values()) for column in columns):
         return None
     text = "Income by day: what operator, lenders, reserve and holders got. The table has the same."
     return ClusterHistory(
@@ -75,6 +80,7 @@ async def cluster_history(
         [day for day, column in zip(days, columns, strict=True) if any(column.values())][::-1],
         any(day.lenders_usd6 for day in days),
         charts.bars(columns, _ends(days[0].day), text),
+        MachineHours(hours) if hours else None,
     )
 
 

@@ -12,6 +12,7 @@ from typing import Final
 
 import structlog
 from fastapi import APIRouter, FastAPI, Request, Response
+from fastapi.middleware.gzip import GZipMiddleware
 from fastapi.responses import HTMLResponse, JSONResponse, RedirectResponse
 from fastapi.staticfiles import StaticFiles
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -167,6 +168,7 @@ def create_pages(
     app.add_exception_handler(HTTPException, _refused)
     app.add_middleware(RequestLog, on_error=_crashed)
     app.add_middleware(_Headers)
+    app.add_middleware(GZipMiddleware, compresslevel=5)
     return app
 
 

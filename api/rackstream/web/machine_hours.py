@@ -1,0 +1,73 @@
+"""What a cluster's GPUs did in each of its last final hours, as charts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.types import EPOCH_SECONDS, Epoch
+from rackstream.web import charts
+from rackstream.web.wording import clock
+
+HOURS: Final = 24
+
+_HEIGHT: Final = 56
+
+
+@dataclass(frozen=True)
+class MachineHours:
+    """The figures of 1 to HOURS consecutive hours. Charts have gaps before the cluster's first
+    hour, and where no GPU was in service.
+    """
+
+    figures: Mapping[Epoch, ClusterFigures]
+
+    @property
+    def until(self) -> int:
+        """The Unix second at which the last hour ends."""
+        return epoch_end(max(self.figures))
+
+    def availability(self) -> str:
+        values = self._percentages(lambda one: one.available_gpu_seconds)
+        lowest = min((one for one in values if one is not None), default=100)
+        # From zero on, the loss of one GPU in a hundred would not be visible.
+        floor = next((one for one in (99, 95, 90, 50) if one < lowest), 0)
+        return _percent_chart("Availability", values, (floor, 100))
+
+    def utilisation(self) -> str:
+        values = self._percentages(lambda one: one.billable_gpu_seconds)
+        return _percent_chart("Utilisation", values, (0, 50, 100))
+
+    def energy(self) -> str:
+        """The last of the charts, with the hours of all below it."""
+        start = self.until - HOURS * EPOCH_SECONDS
+        return charts.steps(
+            [None if one is None else one.energy_wh for one in self._slots()],
+            [(slot, clock(start + slot * EPOCH_SECONDS)) for slot in range(0, HOURS + 1, 6)],
+            "Energy by hour in kWh, as in the table.",
+            words=lambda wh: charts.brief(wh, 3),
+            height=_HEIGHT,
+            is_past=True,
+        )
+
+    def _slots(self) -> list[ClusterFigures | None]:
+        last = max(self.figures)
+        return [self.figures.get(Epoch(last - back)) for back in reversed(range(HOURS))]
+
+    def _percentages(self, part: Callable[[ClusterFigures], int]) -> list[float | None]:
+        return [
+            100 * part(one) / one.contracted_gpu_seconds
+            if one is not None and one.contracted_gpu_seconds
+            else None
+            for one in self._slots()
+        ]
+
+
+def _percent_chart(name: str, values: Sequence[float | None], lines: Sequence[int]) -> str:
+    text = f"{name} by hour, as in the table."
+    return charts.steps(
+        values, (), text, words="{}%".format, lines=lines, height=_HEIGHT, is_past=True
+    )

@@ -1,0 +1,43 @@
+"""Charts have round, labelled axes, and gaps where nothing is known."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.types import ClusterId, Epoch
+from rackstream.web import charts
+from rackstream.web.machine_hours import MachineHours
+
+
+def axis_of(chart: str) -> list[str]:
+    return re.findall(r'x="-8" y="\d+">([^<]+)', chart)
+
+
+@pytest.mark.parametrize(
+    ("usd6", "axis"),
+    [
+        (-5, ["$0", "$0.000001"]),
+        (1_200_000, ["$0", "$0.50", "$1", "$1.50"]),
+        (600_000_000, ["$0", "$200", "$400", "$600"]),
+        (600_000_001, ["$0", "$500", "$1k"]),
+        (2 * 10**12, ["$0", "$1M", "$2M"]),
+    ],
+)
+def test_bars__any_amount__has_an_axis_that_covers_it(usd6: int, axis: list[str]) -> None:
+    assert axis_of(charts.bars([{"holders": usd6}], ("", ""), "")) == axis
+
+
+def test_availability__hour_without_gpus_in_service__is_a_gap() -> None:
+    figures = {
+        Epoch(epoch): ClusterFigures(ClusterId(1), 0, contracted, available, 0, 0)
+        for epoch, contracted, available in ((100, 200, 200), (101, 0, 0), (102, 200, 195))
+    }
+
+    chart = MachineHours(figures).availability()
+
+    assert axis_of(chart) == ["95%", "100%"]
+    lines = re.findall(r'class="line" d="([^"]+)', chart)
+    assert lines == ["M21 0.00V0.00H22", "M23 28.00V28.00H24"]
