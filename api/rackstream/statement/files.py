@@ -18,7 +18,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
-from rackstream.statement.income_statement import IncomeStatement
+from rackstream.statement.income_statement import IncomeStatement, PaymentKind
 
 if TYPE_CHECKING:
     from openpyxl.worksheet.worksheet import Worksheet
@@ -39,7 +39,14 @@ _TITLES: Final = {
     "paid_to": "Paid to",
     "transaction": "Transaction",
 }
-_WIDTHS: Final = {"paid_at": 18, "paid_to": 46, "transaction": 70, "units": 20, "usd": 18}
+_WIDTHS: Final = {
+    "paid_at": 20,
+    "kind": 17,
+    "paid_to": 46,
+    "transaction": 70,
+    "units": 20,
+    "usd": 18,
+}
 
 # XML 1.0 has no form for these.
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
@@ -192,6 +199,10 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
     yield "Earned in the year (US dollars)", _money(statement.earned_usd6)[0]
     yield "Paid out in the year (US dollars)", _money(statement.paid_usd6)[0]
     yield ("Do not add the two: what was earned is paid out when it is claimed.",)
+    yield ()
+    for kind in PaymentKind:
+        if paid := sum(one.amount_usd6 for one in statement.paid if one.kind is kind):
+            yield f"Paid out as {kind}", _money(paid)[0]
 
 
 def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[_Row]) -> None:

@@ -15,11 +15,25 @@ from datetime import date, datetime, timedelta
 from enum import StrEnum
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rackstream.errors import Malformed, OutOfRange
+from rackstream.errors import ChainError, Malformed, OutOfRange
 from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
 LAST_YEAR = 9_998
+
+
+class MissingEvents(ChainError):
+    """A node's events do not add up to what the contracts report."""
+
+    code = "missing-events"
+
+    def __init__(self, subject: str, what: str, computed_usd6: int, reported_usd6: int) -> None:
+        super().__init__(
+            f"the events of {subject} add up to {computed_usd6} units of {what}, but the contract"
+            f" reports {reported_usd6}: the node may have deleted old events; try another",
+            value=computed_usd6,
+            limit=reported_usd6,
+        )
 
 
 class Source(StrEnum):
@@ -32,18 +46,20 @@ class Source(StrEnum):
 
 
 class PaymentKind(StrEnum):
-    """What was paid out: income of own shares, income that others have assigned, or the proceeds
-    of a retired cluster.
+    """What was paid out: income of own shares, income that others have assigned, the proceeds of a
+    retired cluster, or the two parts of what a loan repays.
     """
 
     INCOME = "income"
     ASSIGNED = "assigned income"
     CAPITAL = "capital"
+    LOAN_INTEREST = "loan interest"
+    LOAN_PRINCIPAL = "loan principal"
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """The share of a cluster. Its issuer chose the symbol."""
+    """The share of a cluster, or the vault share of its loan. Its issuer chose the symbol."""
 
     cluster_id: ClusterId
     symbol: str

@@ -5,7 +5,7 @@
    note what had been earned at each midnight (`domain/revenue/earned_income.py`).
 3. Compare the result with what the share contract itself reports. A node that lacks old events is
    found that way.
-4. List the payments.
+4. List the payments, with those of loans (`loans.py`).
 
 All contract state is read as of one block, so no archive node is needed.
 """
@@ -20,15 +20,17 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import CapitalProceeds, ClusterRegistry, ClusterShare, DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
+from rackstream.chain.finance_contracts import offering_record
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.domain.signing.eip712 import address_word, word
-from rackstream.errors import ChainError, NotFound
+from rackstream.errors import NotFound
 from rackstream.statement.income_statement import (
     EarnedDay,
     IncomeStatement,
+    MissingEvents,
     PaymentKind,
     Payout,
     Share,
@@ -36,6 +38,7 @@ from rackstream.statement.income_statement import (
     Year,
     days_of,
 )
+from rackstream.statement.loans import LoanPayouts
 from rackstream.types import Address, ClusterId, Digest
 
 _EVENTS: Final = (
@@ -49,18 +52,12 @@ _EVENTS: Final = (
 _PARALLEL: Final = 8
 
 
-class MissingEvents(ChainError):
-    """A node's events do not add up to what the contracts report."""
-
-    code = "missing-events"
-
-
 class StatementReader(EventReader):
     """Reads statements on one deployment."""
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
         super().__init__(client)
-        self._chain_id = deployment.chain_id
+        self._deployment = deployment
         self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
         self._capital = CapitalProceeds(client, deployment.address_of("CapitalProceeds"))
         self._start = deployment.contracts["ClusterRegistry"].block
@@ -69,15 +66,13 @@ class StatementReader(EventReader):
         """The statement for the year, up to the newest block.
 
         Raises:
-            NotFound: The holder never had any of this platform's shares, or its wallet was lost and
+            NotFound: The holder never had shares or loans here, or its wallet was lost and
                 replaced.
             MissingEvents: The node's events do not add up to the contracts' figures.
             Unavailable, ChainError: A request to the node failed.
         """
         to = await self._client.block()
         shares = await self._shares_of(holder, to)
-        if not shares:
-            raise NotFound(f"{holder} never had shares or income here", value=holder)
         wallets, earned, paid = {holder}, list[EarnedDay](), list[Payout]()
         for share in shares:
             history = _History(share, holder, year)
@@ -89,12 +84,19 @@ class StatementReader(EventReader):
             await self._compare(contract, history, family, events, to)
             earned += history.days()
             paid += await self._payments(share, family, events, year, to)
+        loans = list[list[Payout]]()
+        if offering_record(self._deployment) is not None:
+            lent = LoanPayouts(self._client, self._deployment, to.number)
+            loans = [payouts async for payouts in lent.of(wallets, year)]
+        if not shares and not loans:
+            raise NotFound(f"{holder} never had shares or income here", value=holder)
+        paid += (one for payouts in loans for one in payouts)
         return IncomeStatement(
             holder=holder,
             wallets=sorted(wallets, key=lambda one: (one != holder, one)),
             year=year.number,
             zone=year.zone.key,
-            chain_id=self._chain_id,
+            chain_id=self._deployment.chain_id,
             block=to.number,
             block_at=year.time(to.time),
             earned=sorted(earned, key=lambda one: (one.day, one.share.cluster_id)),
@@ -180,12 +182,9 @@ class StatementReader(EventReader):
         for source, reported in ((Source.SHARES, own), (Source.ASSIGNED, assigned)):
             computed = history.earned(source)
             if computed != reported:
+                cluster = f"cluster {history.share.cluster_id}"
                 raise MissingEvents(
-                    f"the events of cluster {history.share.cluster_id} add up to"
-                    f" {computed >> INDEX_BITS} units of income, but the share reports"
-                    f" {reported >> INDEX_BITS}: the node may have deleted old events; try another",
-                    value=computed >> INDEX_BITS,
-                    limit=reported >> INDEX_BITS,
+                    cluster, "income", computed >> INDEX_BITS, reported >> INDEX_BITS
                 )
 
     async def _payments(

@@ -1,0 +1,138 @@
+"""Reads what loans paid to a lender, and divides each payment into interest and principal.
+
+A loan pays both as one amount. Its events are replayed as `contracts/finance/Facility.sol` does:
+
+1. A repayment covers interest first. The lender has the part of it that its vault shares have.
+2. A claim pays the interest that the lender has received and not claimed, rounded down. The rest is
+   principal.
+3. The loan's interest and principal, and the lender's claims, must equal the contract's figures.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.event_reader import EventReader
+from rackstream.chain.finance_contracts import Facility
+from rackstream.domain.revenue.earned_income import INDEX_BITS
+from rackstream.domain.revenue.stream_attribution import NOBODY
+from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.financing.followed_events import first_block
+from rackstream.financing.loan_reader import LoanReader
+from rackstream.financing.offering_reader import OfferingReader
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
+from rackstream.types import Address, ClusterId, Digest
+
+_EVENTS: Final = ("Transfer", "Lent", "ServiceBooked", "Repaid", "LenderPaid")
+_INTEREST_SCALE: Final = 10_000 * 365 * SECONDS_A_DAY
+
+
+class LoanPayouts(EventReader):
+    """Reads the loans of a deployment with an Offering, until block `to`."""
+
+    def __init__(self, client: ChainClient, deployment: Deployment, to: int) -> None:
+        super().__init__(client)
+        self._offerings = OfferingReader(client, deployment)
+        self._loans = LoanReader(client, deployment)
+        self._start = first_block(deployment)
+        self._to = to
+
+    async def of(self, wallets: Collection[Address], year: Year) -> AsyncIterator[list[Payout]]:
+        """The year's payments of each loan in which a wallet has a part. Raises MissingEvents."""
+        for cluster_id in await self._offerings.offered(self._to):
+            for facility in await self._facilities(cluster_id):
+                for wallet in sorted(wallets):
+                    claimed = await facility.claimed_usd6(wallet, block=self._to)
+                    if claimed or await facility.balance_of(wallet, block=self._to):
+                        loan = Share(cluster_id, await facility.read("symbol"), facility.address)
+                        yield await self._payouts(loan, wallet, claimed, year)
+
+    async def _facilities(self, cluster_id: ClusterId) -> tuple[Facility, ...]:
+        try:
+            return await self._loans.facilities(cluster_id, self._to)
+        except (ContractReverted, UndecodableAnswer):
+            # An issuer that is no working Vehicle has no loans, and must not stop all statements.
+            return ()
+
+    async def _payouts(
+        self, loan: Share, lender: Address, claimed_usd6: int, year: Year
+    ) -> list[Payout]:
+        facility = Facility(self._client, loan.address)
+        state = await facility.loan(block=self._to)
+        replay, payouts = _LenderReplay(lender, state.terms.rate_bps), list[Payout]()
+        async for event in self._events_oldest_first(facility, _EVENTS, self._start, self._to):
+            at = event.log.time or await self._block_time(event.log.block_number)
+            replay.advance(at)
+            for kind, amount in replay.apply(event).items():
+                if amount and year.contains(at):
+                    payee, tx_hash = event.fields["payee"], Digest(event.log.tx_hash)
+                    payouts.append(Payout(year.time(at), loan, kind, amount, payee, tx_hash))
+        replay.advance(await self._block_time(self._to))
+        for what, computed, reported in (
+            ("interest", replay.interest_up, state.interest_usd6),
+            ("principal", replay.principal, state.principal_usd6),
+            ("claims", replay.claimed, claimed_usd6),
+        ):
+            if computed != reported:
+                raise MissingEvents(f"loan {loan.address}", what, computed, reported)
+        return payouts
+
+
+@dataclass(slots=True)
+class _LenderReplay:
+    """A loan and one lender's part of it, in 10⁻⁶ dollars. `advance` before each event."""
+
+    lender: Address
+    rate_bps: int
+    principal: int = 0
+    claimed: int = 0
+    _now: int = 0
+    _scaled_interest: int = 0
+    _repaid_interest: int = 0
+    _supply: int = 0
+    _balance: int = 0
+    # The lender's, in 2⁻⁷² × 10⁻⁶ dollars.
+    _unclaimed_interest: int = 0
+
+    @property
+    def interest_up(self) -> int:
+        """All interest of the loan so far."""
+        return -(-self._scaled_interest // _INTEREST_SCALE)
+
+    def advance(self, to: int) -> None:
+        self._scaled_interest += self.principal * self.rate_bps * (to - self._now)
+        self._now = to
+
+    def apply(self, event: DecodedEvent) -> dict[PaymentKind, int]:
+        """Returns what the event paid to the lender."""
+        fields = event.fields
+        if event.name == "Transfer":
+            sender, receiver, units = fields["from"], fields["to"], fields["value"]
+            self._supply += units * (sender == NOBODY)
+            self._balance += units * ((receiver == self.lender) - (sender == self.lender))
+        elif event.name == "Lent":
+            self.principal += fields["amountUsd6"]
+        elif event.name != "LenderPaid":
+            self._repay(fields["amountUsd6"])
+        elif fields["lender"] == self.lender:
+            return self._claim(fields["amountUsd6"])
+        return {}
+
+    def _repay(self, amount: int) -> None:
+        interest = min(amount, self.interest_up - self._repaid_interest)
+        self._repaid_interest += interest
+        self.principal -= amount - interest
+        if self._supply:
+            self._unclaimed_interest += (interest << INDEX_BITS) * self._balance // self._supply
+
+    def _claim(self, amount: int) -> dict[PaymentKind, int]:
+        interest = min(amount, self._unclaimed_interest >> INDEX_BITS)
+        self._unclaimed_interest -= interest << INDEX_BITS
+        self.claimed += amount
+        return {PaymentKind.LOAN_INTEREST: interest, PaymentKind.LOAN_PRINCIPAL: amount - interest}

@@ -1,0 +1,76 @@
+"""Lenders' statements, compared with the loan contract's figures."""
+
+from __future__ import annotations
+
+from collections import Counter
+from datetime import UTC, datetime
+
+from ape import chain, networks
+from ape.api import AccountAPI
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import Deployment
+from rackstream.statement.income_statement import PaymentKind, Year, parse_zone
+from rackstream.statement.reader import StatementReader
+from rackstream.types import Address
+from tests.support.borrowing import PRINCIPAL, offer_and_borrow
+from tests.support.oracle import ReporterGroup, reporter_keys
+from tests.support.raising import DAY, HARD_CAP
+from tests.support.scenario import USD, Scenario, travel_to
+
+
+async def paid_to(deployment: Deployment, account: AccountAPI) -> Counter[PaymentKind]:
+    """In this year and the last one, in case one ended within the test."""
+    client = ChainClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
+    now, paid = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC), Counter[PaymentKind]()
+    try:
+        for year in (now.year - 1, now.year):
+            reader, owner = StatementReader(client, deployment), Address(str(account.address))
+            for payout in (await reader.read(owner, Year(year, parse_zone("UTC")))).paid:
+                paid[payout.kind] += payout.amount_usd6
+    finally:
+        await client.close()
+    return paid
+
+
+async def test_read__loan_partly_sold_and_repaid__has_each_lenders_interest_and_principal(
+    scenario: Scenario,
+    issuer: AccountAPI,
+    newcomer: AccountAPI,
+    transfer_agent: AccountAPI,
+    relayer: AccountAPI,
+    holder: AccountAPI,
+    customer: AccountAPI,
+    oracle_admin: AccountAPI,
+) -> None:
+    system, keys = scenario.system, tuple(reporter_keys(4))
+    system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    scenario.attest(holder)
+    borrowing = offer_and_borrow(scenario, issuer, newcomer, transfer_agent, relayer)
+    borrowing.sell([holder], [HARD_CAP])
+    borrowing.accept(ReporterGroup(system.oracle, keys, relayer))
+    borrowing.lend()
+    loan, deployment = borrowing.facility, borrowing.deployment()
+    assert not await paid_to(deployment, relayer)
+
+    travel_to(int(chain.pending_timestamp) + 20 * DAY)
+    borrowing.earn(customer, 20_000 * USD)
+    booked = loan.book(sender=customer)
+    early = loan.loan(block_identifier=booked.block_number).interestUsd6
+    loan.claim(relayer, sender=customer)
+    loan.transfer(holder, PRINCIPAL // 4, sender=relayer)
+    scenario.give_usd(customer, 2 * PRINCIPAL)
+    system.stablecoin.approve(loan, 2 * PRINCIPAL, sender=customer)
+    # Less than the interest, then everything.
+    for amount in (7 * USD + 1, 2 * PRINCIPAL):
+        travel_to(int(chain.pending_timestamp) + 11 * DAY)
+        loan.repay(amount, sender=customer)
+        for lender in (relayer, holder):
+            loan.claim(lender, sender=customer)
+
+    late = loan.loan().interestUsd6 - early
+    for lender, interest in ((relayer, early + late * 3 // 4), (holder, late // 4)):
+        assert await paid_to(deployment, lender) == {
+            PaymentKind.LOAN_INTEREST: interest,
+            PaymentKind.LOAN_PRINCIPAL: loan.claimedUsd6(lender) - interest,
+        }
