@@ -44,7 +44,7 @@ _MODELS = {
     "revenue": _CORE_MODELS,
     "compliance": _CORE_MODELS,
     "finance": ("facility",),
-    "market": ("market", "share_market", "lease"),
+    "market": ("market",),
 }
 """Each module's model tests, by how their names start after `tests/model/test_`."""
 

@@ -59,12 +59,12 @@ contract MarketHandler is MarketFixture {
             terms.isSale ? (terms.maker, _person(taker)) : (_person(taker), terms.maker);
         ClusterShare token = ClusterShare(registry.cluster(terms.clusterId).share);
         bool allowed = seller != buyer && shares <= sharesLeft[index] && time < terms.expiresAt
-            && !_isRetired(terms.clusterId) && token.canTransfer(seller, buyer, shares) && _canPay(seller)
-            && _canPay(buyer);
+            && !_isRetired(terms.clusterId) && shares <= token.balanceOf(seller)
+            && token.canTransfer(seller, buyer, shares) && _canPay(seller) && _canPay(buyer);
         uint256[4] memory before =
             [token.balanceOf(seller), token.balanceOf(buyer), usd.balanceOf(seller), usd.balanceOf(buyer)];
-        if (!_attempt(_person(taker), address(market), abi.encodeCall(market.take, (terms, shares)), allowed))
-        return;
+        bytes memory data = abi.encodeCall(market.take, (terms, shares));
+        if (!_attempt(_person(taker), address(market), data, allowed)) return;
 
         sharesLeft[index] -= shares;
         uint256 paid = usd.balanceOf(seller) - before[2];
