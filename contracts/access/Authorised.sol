@@ -6,7 +6,7 @@ import {ClusterId} from "../types/ClusterId.sol";
 import {IAuthority} from "./interfaces/IAuthority.sol";
 import {Powers} from "./Powers.sol";
 
-/// @notice Base of every contract that somebody has a power over.
+/// @notice Base of every contract with access control.
 /// @dev `restricted` guards powers over the system (its role and delay are set in the Authority);
 ///      `onlyPower` guards powers over one cluster.
 abstract contract Authorised is AccessManaged {
@@ -21,7 +21,7 @@ abstract contract Authorised is AccessManaged {
     }
 
     function _checkPower(uint32 power, ClusterId clusterId) internal view {
-        // The Authority grants powers over a cluster without delay only.
+        // Cluster roles never have an execution delay.
         // slither-disable-next-line unused-return
         (bool isMember,) = IAuthority(authority()).hasRole(Powers.over(power, clusterId), msg.sender);
         if (!isMember) revert Authorised_MissingPower(msg.sender, power, clusterId);

@@ -7,8 +7,8 @@ import {IAuthority} from "./interfaces/IAuthority.sol";
 import {Powers} from "./Powers.sol";
 
 /// @notice See IAuthority.
-/// @dev The admin of a cluster's role is derived from its id instead of being stored, so that registering a
-///      cluster needs no configuration and none can be forgotten or changed.
+/// @dev The admin of a cluster role is derived from the role's id, not stored. Registering a cluster therefore needs no
+///      configuration that could be forgotten or changed.
 contract Authority is AccessManager, IAuthority {
     constructor(address initialAdmin) AccessManager(initialAdmin) {}
 
@@ -33,8 +33,8 @@ contract Authority is AccessManager, IAuthority {
     }
 
     /// @inheritdoc AccessManager
-    /// @dev Powers over a cluster are checked inside the function and act at once: an execution delay, which
-    ///      only `restricted` functions honour, would promise a delay that nothing keeps.
+    /// @dev Only `restricted` functions honour execution delays. Cluster roles are checked inside the function, so a
+    ///      delay on one would never be enforced.
     function _grantRole(uint64 roleId, address account, uint32 grantDelay, uint32 executionDelay)
         internal
         override

@@ -3,16 +3,16 @@ pragma solidity 0.8.37;
 
 import {ClusterId} from "../types/ClusterId.sol";
 
-/// @notice Every power in the system, one line a role.
-/// @dev A role id is `power << 32 | clusterId`. A power over the whole system names cluster 0; a power over one
-///      cluster is a different role for every cluster, so that holding it for one says nothing of another.
-///      OpenZeppelin's own ADMIN_ROLE (0) and PUBLIC_ROLE (2^64 − 1) keep their meaning.
+/// @notice All roles of the system.
+/// @dev A role id is `power << 32 | clusterId`. System-wide roles use cluster 0. A power over a cluster is a separate
+///      role for each cluster and grants nothing in the others. OpenZeppelin's ADMIN_ROLE (0) and PUBLIC_ROLE (2^64 −
+///      1) keep their meaning.
 library Powers {
     /// @dev Registers clusters, approves them for funding, suspends and resumes them, appoints trustees.
     uint64 internal constant REGISTRAR_ROLE = 1 << 32;
     /// @dev Pauses inflow and new risk for at most seven days, never claims.
     uint64 internal constant GUARDIAN_ROLE = 2 << 32;
-    /// @dev Signs attestations of who may hold.
+    /// @dev Signs the attestations that allow wallets to hold shares.
     uint64 internal constant KYC_PROVIDER_ROLE = 3 << 32;
     /// @dev Revokes attestations.
     uint64 internal constant COMPLIANCE_ROLE = 4 << 32;
@@ -26,7 +26,7 @@ library Powers {
     uint64 internal constant ENCUMBRANCER_ROLE = 8 << 32;
     /// @dev The ReporterRegistry itself: it names the oracle's reporters.
     uint64 internal constant REPORTER_REGISTRY_ROLE = 9 << 32;
-    /// @dev Says what is counted where figures are disputed and the chain cannot tell.
+    /// @dev Decides disputes over figures that cannot be checked on chain.
     uint64 internal constant ARBITER_ROLE = 10 << 32;
     /// @dev The Disputes contract itself: it holds and settles figures, and takes penalties from bonds.
     uint64 internal constant DISPUTES_ROLE = 11 << 32;
@@ -34,14 +34,14 @@ library Powers {
     /// @dev Issues shares, limits who may hold them, schedules changes of the specification, commissions and retires.
     ///      Appoints operators and transfer agents.
     uint32 internal constant ISSUER = 64;
-    /// @dev Runs the machines and takes their running costs.
+    /// @dev Runs the machines and is paid the operating cost.
     uint32 internal constant OPERATOR = 65;
-    /// @dev Signs off what is drawn from the replacement reserve. Appointed by the registrar, not by the issuer.
+    /// @dev Approves draws from the replacement reserve. Appointed by the registrar, not by the issuer.
     uint32 internal constant TRUSTEE = 66;
     /// @dev Freezes, and proposes forced transfers and recoveries, which the trustee confirms. Appointed by the issuer.
     uint32 internal constant TRANSFER_AGENT = 67;
 
-    /// @notice The role of holding `power` over `clusterId`.
+    /// @notice The role id of `power` over `clusterId`.
     function over(uint32 power, ClusterId clusterId) internal pure returns (uint64 roleId) {
         return uint64(power) << 32 | ClusterId.unwrap(clusterId);
     }

@@ -10,13 +10,13 @@ import {ILimitedShare} from "./interfaces/ILimitedShare.sol";
 import {RulesWord, RulesWordLib} from "./RulesWord.sol";
 import {WalletWord, WalletWordLib} from "./WalletWord.sol";
 
-/// @notice See IHoldingRules. Whoever inherits it knows the wallets and their investors.
-/// @dev Nothing is stored of a wallet or an investor: what an investor holds is asked of the share, and only of those
-///      who have several wallets, and only when a limit or the count of holders depends on it.
+/// @notice See IHoldingRules. The inheriting contract supplies the wallets and their investors.
+/// @dev Stores nothing per wallet or investor. An investor's holding is read from the share, but only if the investor
+///      has several wallets and a limit or the holder count depends on it.
 abstract contract HoldingRules is IHoldingRules, Authorised {
     using BitMaps for BitMaps.BitMap;
 
-    /// @notice Notice, in seconds, of a change that may keep somebody from what they may do today.
+    /// @notice Notice period of a change that tightens the rules, in seconds.
     uint256 public constant RULES_NOTICE_SECONDS = 7 days;
 
     /// @notice Highest ISO 3166-1 numeric country code.
@@ -32,7 +32,8 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         bool forced;
     }
 
-    /// @dev Each part has its own second; 0 is nothing scheduled. Countries are only ever excluded with notice.
+    /// @dev Limits and countries each have their own start time; 0 means nothing is scheduled. Only exclusions of
+    ///      countries are scheduled, since admissions need no notice.
     struct Schedule {
         RulesWord limits;
         uint40 limitsFromAt;
@@ -44,7 +45,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
     mapping(address share => BitMaps.BitMap) private _excludedCountries;
     mapping(address share => Schedule) private _schedules;
 
-    /// @dev What is known of `wallet`.
+    /// @dev The record of `wallet`.
     function _recordOf(address wallet) internal view virtual returns (WalletWord);
 
     /// @dev Every wallet that was ever attested to `investorId`.
@@ -62,8 +63,8 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         bool forced
     ) external {
         RulesWord rules = _rules[msg.sender];
-        // The most frequent move by far, between two who held and go on holding a share without limits, depends on the
-        // two wallets alone: `_judge` would find nothing else, for more gas.
+        // Fast path for the most common transfer: the share has no limits, and both sides are holders before and after.
+        // Only the two wallet records matter then. `_judge` would give the same result for more gas.
         if (
             rules.isUnlimited() && amount < fromBalance && toBalance != 0
                 && block.timestamp < _recordOf(to).expiresAt()
@@ -87,16 +88,16 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         uint256 fromBalance,
         uint256 toBalance
     ) external view returns (Refusal refusal, uint256 limit) {
-        // More than a share can hold is refused by the share; here it must only not overflow.
+        // The share rejects amounts this large. The cap only prevents an overflow here.
         if (amount > type(uint128).max) amount = type(uint128).max;
         (refusal,, limit,,) =
             _judge(_rules[share], Move(share, from, to, amount, fromBalance, toBalance, false));
     }
 
-    /// @dev The one place where it is decided whether shares may move.
+    /// @dev Decides whether shares may move. All rules are applied here.
     /// @return refusal None if they may.
-    /// @return value What would be, where `limit` is in the way.
-    /// @return limit What IHoldingRules.refusalOf promises.
+    /// @return value The resulting value that would violate `limit`.
+    /// @return limit As in IHoldingRules.refusalOf.
     /// @return leaves Whether the sender's investor would hold nothing any more.
     /// @return enters Whether the receiver's investor holds nothing yet.
     function _judge(RulesWord rules, Move memory move)
@@ -121,7 +122,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         }
     }
 
-    /// @dev What is asked of the two whatever they hold.
+    /// @dev The checks on sender and receiver that do not depend on balances.
     function _judgeParties(RulesWord rules, Move memory move)
         private
         view
@@ -142,7 +143,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
                 refusal = isBlocked ? Refusal.ReceiverBlocked : Refusal.ReceiverNotAttested;
                 return (refusal, 0, sender, receiver);
             }
-            // Whoever holds already keeps the use of all their wallets.
+            // Holders from an excluded country can still move shares between their own wallets.
             if (
                 rules.excludesCountries() && _excludedCountries[move.share].get(receiver.country())
                     && !sender.isOfInvestorOf(receiver)
@@ -153,20 +154,21 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         return (Refusal.None, 0, sender, receiver);
     }
 
-    /// @dev Finds what the sender's investor would be left with, as far as anything depends on it.
+    /// @dev Computes the sending investor's remaining holding. Other wallets are read only if they affect the result.
     function _judgeSender(RulesWord rules, Move memory move, WalletWord sender)
         private
         view
         returns (Refusal refusal, uint256 rest, uint256 minimum)
     {
         minimum = move.forced ? 0 : rules.minHolding();
-        // A move of more than there is is the share's to refuse.
+        // The share itself rejects a move of more than the balance.
         rest = move.amount < move.fromBalance ? move.fromBalance - move.amount : 0;
         if (rest == 0 || rest < minimum) rest += _heldBesides(move.share, move.from, sender);
         if (rest != 0 && rest < minimum) refusal = Refusal.SenderBelowMinimum;
     }
 
-    /// @dev Finds what the receiver's investor would hold, as far as anything depends on it, and counts the holders.
+    /// @dev Computes the receiving investor's new holding, and checks the holder count. Other wallets are read only if
+    ///      they affect the result.
     function _judgeReceiver(RulesWord rules, Move memory move, WalletWord receiver, bool leaves)
         private
         view
@@ -204,7 +206,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         revert ERC7943CannotReceive(move.to);
     }
 
-    /// @dev What the investor of `wallet` holds in others. One call each, at most MAX_WALLETS_PER_INVESTOR − 1.
+    /// @dev The total balance of the investor's other wallets. One call each, at most MAX_WALLETS_PER_INVESTOR − 1.
     function _heldBesides(address share, address wallet, WalletWord record)
         private
         view
@@ -229,7 +231,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         }
         (RulesWord current, RulesWord next) = (_rules[share], RulesWordLib.pack(limits));
         bool isIssued = ILimitedShare(share).totalSupply() != 0;
-        // So that with shares issued lock-ups only ever loosen.
+        // Once shares are issued, lock-ups can only be shortened.
         if (isIssued) _checkLocks(current, next);
         bool isAtOnce = !isIssued || current.loosensTo(next);
         uint256 fromAt = isAtOnce ? block.timestamp : block.timestamp + RULES_NOTICE_SECONDS;
@@ -277,7 +279,7 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         emit RulesWithdrawn(share, msg.sender);
     }
 
-    /// @dev Whatever was scheduled before was meant for other limits than these.
+    /// @dev Also cancels scheduled limits, which were chosen relative to the previous ones.
     function _setLimits(address share, RulesWord limits) private {
         RulesWord previous = _rules[share];
         RulesWord rules = previous.withLimits(limits);
@@ -313,8 +315,8 @@ abstract contract HoldingRules is IHoldingRules, Authorised {
         }
     }
 
-    /// @dev What is no share (no code, another answer) belongs to cluster 0, which is no cluster. A share that names
-    ///      somebody else's cluster gives that issuer power over its own rules, and nothing more.
+    /// @dev An address without code, or one that returns no cluster id, counts as cluster 0 (no cluster). A share that
+    ///      claims another cluster only gives that cluster's issuer control of the share's own rules.
     function _checkIssuer(address share) private view {
         (bool ok, bytes memory answer) = share.staticcall(abi.encodeCall(ILimitedShare.clusterId, ()));
         uint256 id = ok && answer.length == 32 ? abi.decode(answer, (uint256)) : 0;

@@ -10,11 +10,11 @@ import {HoldingRules} from "./HoldingRules.sol";
 import {Attestation, IIdentityRegistry} from "./interfaces/IIdentityRegistry.sol";
 import {WalletWord, WalletWordLib} from "./WalletWord.sol";
 
-/// @notice See IIdentityRegistry and, of what a share asks of its holders, IHoldingRules.
-/// @dev The two are one contract so that a share makes one call a transfer.
+/// @notice See IIdentityRegistry, and IHoldingRules for each share's limits.
+/// @dev Both are in one contract, so that a transfer needs only one external call.
 contract IdentityRegistry is IIdentityRegistry, HoldingRules, EIP712 {
-    /// @notice Most wallets that one investor may ever have; bounds the work of `revokeInvestor` and of finding what
-    ///         an investor holds.
+    /// @notice Maximum number of wallets that one investor may ever have; bounds the work of `revokeInvestor` and of
+    ///         finding what an investor holds.
     uint256 public constant MAX_WALLETS_PER_INVESTOR = 32;
 
     /// @notice Highest investor class: institution.
@@ -35,11 +35,12 @@ contract IdentityRegistry is IIdentityRegistry, HoldingRules, EIP712 {
         _check(attestation);
         WalletWord cached = _records[attestation.wallet];
         _checkNewer(attestation, cached);
-        // A delay of the role is one of calls; a signature has none.
+        // A role's execution delay applies to calls, not to signatures.
         // slither-disable-next-line unused-return
         (bool isProvider,) = IAuthority(authority()).hasRole(Powers.KYC_PROVIDER_ROLE, provider);
         if (!isProvider) revert IdentityRegistry_NotAProvider(provider);
-        // Last: the dearest check. A provider that is a contract is asked by a static call, which can change nothing.
+        // The most expensive check comes last. A contract provider is queried by a static call, so it cannot change
+        // state.
         if (!SignatureChecker.isValidSignatureNowCalldata(
                 provider, attestationDigest(attestation), signature
             )) {
@@ -95,7 +96,7 @@ contract IdentityRegistry is IIdentityRegistry, HoldingRules, EIP712 {
     function blockWallet(address wallet) external restricted {
         if (wallet == address(0)) revert IdentityRegistry_ZeroWalletOrInvestor();
         WalletWord record = _records[wallet];
-        // A wallet is lost in every share, and each may have it blocked.
+        // A lost wallet is recovered in each share separately, and each recovery calls this.
         if (record.has(WalletWordLib.BLOCKED)) return;
         _records[wallet] = record.voided(uint40(block.timestamp)).plus(WalletWordLib.BLOCKED);
         emit WalletBlocked(wallet, record.investorId(), msg.sender);
@@ -178,7 +179,7 @@ contract IdentityRegistry is IIdentityRegistry, HoldingRules, EIP712 {
         if (count == MAX_WALLETS_PER_INVESTOR) {
             revert IdentityRegistry_TooManyWallets(investorId, MAX_WALLETS_PER_INVESTOR);
         }
-        // The first one was alone until now; all others know from the start that they are not.
+        // The first wallet gets its flag now. Later wallets get it when they are first attested.
         if (count == 1) _records[wallets[0]] = _records[wallets[0]].plus(WalletWordLib.HAS_SIBLINGS);
         wallets.push(wallet);
         return count != 0;

@@ -54,7 +54,7 @@ library RulesWordLib {
         return uint32(RulesWord.unwrap(word) >> 128);
     }
 
-    /// @notice 0 for class 0, which nobody who was attested has.
+    /// @notice Returns 0 for class 0, the class of wallets that were never attested.
     function lockedUntilDay(RulesWord word, uint256 investorClass) internal pure returns (uint256) {
         uint256 lanes = uint64(RulesWord.unwrap(word) >> 160);
         return uint16(lanes << 16 >> (investorClass << 4));
@@ -81,7 +81,7 @@ library RulesWordLib {
         return RulesWord.wrap(RulesWord.unwrap(word) & ~LIMITS_MASK | RulesWord.unwrap(limits) & LIMITS_MASK);
     }
 
-    /// @notice Whether `next` keeps nobody from anything that `word` lets them do, lock-ups apart.
+    /// @notice Whether `next` allows everything that `word` allows, ignoring lock-ups.
     function loosensTo(RulesWord word, RulesWord next) internal pure returns (bool) {
         return minHolding(next) <= minHolding(word) && _isMostLooser(maxHolding(word), maxHolding(next))
             && _isMostLooser(maxHolders(word), maxHolders(next))

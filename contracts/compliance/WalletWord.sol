@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
-/// @notice What is known of one wallet, in one word.
+/// @notice One wallet's record, in one word.
 /// @dev From the lowest bit: investorId 128 | issuedAt 40 | expiresAt 40 | country 16 | investorClass 8 | flags 8. The
-///      id is zero until the wallet is attested. One that was revoked or blocked has `expiresAt` 0 and the time of
-///      that as `issuedAt`, so that one comparison tells whether an attestation is newer than both.
+///      id is zero until the wallet is attested. Revoking or blocking sets `expiresAt` to 0 and `issuedAt` to the
+///      current time. One comparison then shows whether an attestation is newer than both the last attestation and the
+///      revocation.
 type WalletWord is uint256;
 
 using WalletWordLib for WalletWord global;
 
 library WalletWordLib {
-    /// @dev For good.
+    /// @dev Permanent.
     uint256 internal constant BLOCKED = 1 << 232;
-    /// @dev The investor has other wallets: they are looked up only if there are any.
+    /// @dev The investor has other wallets. Without this flag, the lookup is skipped.
     uint256 internal constant HAS_SIBLINGS = 1 << 233;
 
     uint256 private constant TIMES_MASK = uint256(type(uint80).max) << 128;

@@ -8,13 +8,14 @@ import {Powers} from "../access/Powers.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Consent, IVehicle, Office} from "./IVehicle.sol";
 
-/// @notice What the offices of a cluster have agreed to. See IVehicle.
-/// @dev Kept by office, with the account that spoke: who has lost the office counts no longer, without anybody deleting anything.
+/// @notice Records the consents of a cluster's offices. See IVehicle.
+/// @dev Each consent is stored by office, with the account that gave it. It stops counting when that account loses the
+///      office, so nothing has to be deleted.
 abstract contract Consents is IVehicle, Authorised {
     /// @notice How long a consent or an objection counts, in seconds.
     uint256 public constant CONSENT_SECONDS = 120 days;
 
-    /// @notice Notice of what holders or lenders may want to contest, in seconds.
+    /// @notice Notice period of calls that holders or lenders may want to contest, in seconds.
     uint256 public constant NOTICE_SECONDS = 14 days;
 
     /// @notice How long the others wait for a sponsor who says nothing, in seconds.
@@ -104,7 +105,7 @@ abstract contract Consents is IVehicle, Authorised {
     function _holds(address account, Office office) private view returns (bool isMember) {
         if (office == Office.Sponsor) return account == _sponsor();
         if (office == Office.Trustee) {
-            // The Authority grants powers over a cluster without delay only.
+            // Cluster roles never have an execution delay.
             // slither-disable-next-line unused-return
             (isMember,) = IAuthority(authority()).hasRole(Powers.over(Powers.TRUSTEE, _clusterId()), account);
             return isMember;

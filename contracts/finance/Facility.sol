@@ -34,10 +34,11 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @notice Length of a period of the table, in seconds.
     uint256 public constant PERIOD_SECONDS = LoanLib.PERIOD_SECONDS;
 
-    /// @notice Most periods that a table can have.
+    /// @notice Maximum number of periods that a table can have.
     uint256 public constant MAX_PERIODS = 120;
 
-    /// @notice Most that one facility can lend, in 10⁻⁶ dollars. With interest at MAX_RATE_BPS for 180 years, it fits the widths below.
+    /// @notice The most that one facility can lend, in 10⁻⁶ dollars. With interest at MAX_RATE_BPS for 180 years, it
+    ///         fits the widths below.
     uint256 public constant MAX_PRINCIPAL_USD6 = 1e17;
 
     /// @notice Highest interest a year, in 1/10,000.
@@ -55,7 +56,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @notice How long a passed acceptance test allows lending, in seconds.
     uint256 public constant TEST_VALID_SECONDS = 14 days;
 
-    /// @notice Fewest vault shares that the first deposit must bring. It bounds what rounding can move between lenders.
+    /// @notice Minimum vault shares of the first deposit. It bounds the value that rounding can move between lenders.
     uint256 public constant MIN_SUPPLY = 1e6;
 
     /// @notice The first deposit makes the terms final, so it must bring this part of the principal, in 1/10,000.
@@ -68,7 +69,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     uint256 private constant PERIODS_PER_WORD = 15;
     uint256 private constant POINT_BITS = LoanLib.POINT_BITS;
 
-    /// @dev Two slots. The index is what one vault share has earned, in 2⁻⁷² × 10⁻⁶ dollars. Its width is derived in the README.
+    /// @dev Two slots. The index is what one vault share has earned, in 2⁻⁷² × 10⁻⁶ dollars. Its width is derived in
+    ///      the README.
     struct Book {
         uint64 limitUsd6;
         uint64 bookedUsd6;
@@ -78,7 +80,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         address payee;
     }
 
-    /// @param earned Brought by the lender's balances until the book's index was `index`, and not paid.
+    /// @param earned Unpaid money that the lender had earned when the book's index was `index`.
     struct Account {
         uint96 index;
         uint160 earned;
@@ -106,8 +108,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     Book private _book;
     mapping(address lender => Account) private _accounts;
 
-    /// @dev The table: principal after n periods, in 1/BPS, PERIODS_PER_WORD periods to a word with both of their ends, so that any
-    ///      second needs one word.
+    /// @dev The repayment table: principal after n periods, in 1/BPS. Each word holds PERIODS_PER_WORD periods with
+    ///      both end points, so a lookup reads one word.
     uint256[MAX_PERIODS / PERIODS_PER_WORD] private _table;
 
     /// @param principalLimitUsd6 At most MAX_PRINCIPAL_USD6.
@@ -154,7 +156,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         if (terms.payee == address(0) || terms.agent == address(0)) revert Facility_ZeroAddress();
         (,, bool isTranche) = _served(address(this));
         if (!isTranche) revert Facility_NotATranche(clusterId);
-        // No facility books what it is not owed.
+        // Money lent to a facility would be lost: it books only repayments.
         (,, isTranche) = _served(terms.payee);
         bool isLost = isTranche || terms.payee == vehicle || terms.payee == IVehicle(vehicle).offering();
         if (isLost) revert Facility_InvalidPayee(terms.payee);
@@ -209,7 +211,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
                 revert Facility_NotTheAgent(msg.sender, agent);
             }
             _checkNotFrozen(msg.sender);
-            // Whoever has the key of a wallet that was replaced has no say.
+            // A thief may hold the key of a replaced wallet.
             if (!IDENTITIES.canSend(msg.sender)) revert IERC7943Fungible.ERC7943CannotSend(msg.sender);
         }
         _setAgent(account);
@@ -255,7 +257,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         Loan memory loan_ = _accrued();
         loan_.lentUsd6 += uint64(assets);
         loan_.principalUsd6 += uint64(assets);
-        // A rest that buys no vault share would never be lent.
+        // Less than a dollar may be too little for a vault share, so lending ends without it.
         if (loan_.lentUsd6 + MIN_SUPPLY > _book.limitUsd6) loan_.startsAt = uint40(block.timestamp);
         _loan = loan_;
         _mint(receiver, shares);
@@ -275,7 +277,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @inheritdoc ILendingVault
     function lendable() public view returns (uint256 amountUsd6, LendingLimit limit) {
-        // Principal comes back early only where the Vehicle winds up. Vault shares would be too cheap afterwards.
+        // While lending is open, only winding up repays principal. Vault shares would be too cheap afterwards.
         if (block.timestamp >= _loan.startsAt || _loan.principalUsd6 != _loan.lentUsd6) {
             return (0, LendingLimit.Closed);
         }
@@ -321,7 +323,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         return loan_.dueUp(allowed, timestamp);
     }
 
-    /// @dev Whether the table counts, and not the whole debt is due.
+    /// @dev Whether the table applies. If not, the whole debt is due.
     function _mayStayOut(Loan memory loan_, uint256 timestamp) private view returns (bool) {
         bool isSwept = loan_.isSwept && timestamp >= loan_.startsAt;
         return !isSwept && REGISTRY.statusOf(clusterId) != ClusterStatus.Retired;
@@ -347,7 +349,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         loan_.accruedAt = uint40(block.timestamp);
     }
 
-    /// @dev What was not booked counts as owed.
+    /// @dev The debt, including income that is assigned but not yet booked.
     function _owedUp(Loan memory loan_) private view returns (uint256) {
         return loan_.lentUsd6 + loan_.interestUp(block.timestamp) - _book.bookedUsd6 - loan_.prepaidUsd6;
     }
@@ -389,7 +391,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         _take(msg.sender, address(this), takenUsd6);
     }
 
-    /// @dev Counts by the Waterfall's totals: anyone may have had it pay before.
+    /// @dev Uses the Waterfall's totals, because anyone may already have called `withdrawTranche`.
     function _collect() private returns (uint256 amountUsd6) {
         (uint256 assignedUsd6, uint256 paidUsd6,) = _served(address(this));
         amountUsd6 = assignedUsd6 - _book.bookedUsd6;
@@ -415,7 +417,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         }
     }
 
-    /// @param left What is owed after the payment. Interest was paid first, so that principal is what is below.
+    /// @param left The debt after the payment. Interest is paid first, so the principal falls only if the debt is below
+    ///        it.
     function _divide(Loan memory loan_, uint256 amountUsd6, uint256 left) private {
         if (left < loan_.principalUsd6) loan_.principalUsd6 = uint64(left);
         _loan = loan_;
@@ -519,13 +522,13 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     // ------------------------------------------------------------------ views
 
     /// @inheritdoc IERC4626
-    /// @dev The debt. What was booked is divided already, and belongs to no vault share that is sold later.
+    /// @dev The debt. Booked payments already belong to the lenders of that time, not to later buyers of vault shares.
     function totalAssets() public view override(ERC4626, IERC4626) returns (uint256) {
         return _owedUp(_loan);
     }
 
     /// @inheritdoc IERC4626
-    /// @dev 0 also where the holding rules admit the receiver to less than all that can be lent.
+    /// @dev Also 0 if the holding rules would not let the receiver take the whole lendable amount.
     function maxDeposit(address receiver) public view override(ERC4626, IERC4626) returns (uint256 assets) {
         (assets,) = lendable();
         uint256 shares = previewDeposit(assets);

@@ -4,11 +4,11 @@ pragma solidity 0.8.37;
 import {ITranche} from "../revenue/interfaces/ITranche.sol";
 
 /// @notice The terms of a loan, set once.
-/// @param principalUsd6 Most that is lent, in 10⁻⁶ dollars; at most the facility's own limit.
+/// @param principalUsd6 The most that is lent, in 10⁻⁶ dollars; at most the facility's own limit.
 /// @param rateBps Simple interest a year of 365 days, in 1/10,000; at most the facility's own limit.
 /// @param lendUntil Unix second from which nobody can lend any more.
 /// @param graceSeconds How long a payment can be late before the loan is in default: 60 to 120 days.
-/// @param payee Who receives what is lent.
+/// @param payee Receives the money that is lent.
 /// @param agent Who acts for the lenders.
 struct LoanTerms {
     uint64 principalUsd6;
@@ -22,15 +22,16 @@ struct LoanTerms {
 /// @title Facility
 /// @notice A loan to a cluster, and a tranche of its Waterfall.
 interface IFacility is ITranche {
-    /// @notice Set the terms of the loan. For the cluster's Vehicle. Possible again only if lending ended and nobody lent.
-    /// @param table Principal that may be outstanding at the end of each 30-day period, in 1/10,000 of what was lent: 1 to 120
-    ///        points that never rise, the last one 0.
+    /// @notice Set the terms of the loan. Caller: the cluster's Vehicle. Possible again only if lending ended and
+    ///         nobody lent.
+    /// @param table Principal that may be outstanding at the end of each 30-day period, in 1/10,000 of what was lent: 1
+    ///        to 120 points that never rise, the last one 0.
     function open(LoanTerms calldata terms, uint16[] calldata table) external;
 
-    /// @notice Book what the Waterfall has assigned, then take at most `amountUsd6` of stablecoin from the caller, who has
-    ///         approved it, and no more than is owed. Open to all. While lending is open, only interest is taken, unless the
-    ///         caller is the Vehicle or the cluster is retired.
-    /// @return takenUsd6 What was taken; 0 if nothing is owed.
+    /// @notice Book what the Waterfall has assigned, then take at most `amountUsd6` of stablecoin from the caller, who
+    ///         has approved it, and no more than is owed. Anyone can call. While lending is open, only interest is
+    ///         taken, unless the caller is the Vehicle or the cluster is retired.
+    /// @return takenUsd6 The amount taken; 0 if nothing is owed.
     function repay(uint256 amountUsd6) external returns (uint256 takenUsd6);
 
     /// @notice The Vehicle that the facility obeys.
@@ -39,8 +40,8 @@ interface IFacility is ITranche {
     /// @notice Who acts for the lenders; the zero address until the loan is open.
     function agent() external view returns (address);
 
-    /// @notice Whether payments are late beyond the grace period. Income that was not distributed does not count: whoever acts
-    ///         upon a default distributes first.
+    /// @notice Whether payments are late beyond the grace period. Undistributed income does not count, so distribute
+    ///         before acting on a default.
     function isInDefault() external view returns (bool);
 
     /// @notice Principal and interest owed now, less all that the Waterfall has assigned, booked or not. Rounded up.

@@ -27,8 +27,8 @@ struct LendingSystem {
 ///         (bookedUsd6 + repaidUsd6 − claimedUsd6) × scale = Σ earned(lender) + remainder,
 ///         where Σ runs over all accounts that ever held vault shares.
 /// @param terms As `open` set them.
-/// @param startsAt When the table starts: once less than a dollar is left to lend, else at `lendUntil`. Nobody can lend from
-///        then on.
+/// @param startsAt When the table starts: once less than a dollar is left to lend, else at `lendUntil`. Nobody can lend
+///        from then on.
 /// @param isSwept Whether a cash sweep is ordered.
 /// @param lentUsd6 Principal lent so far, repaid or not.
 /// @param principalUsd6 Of that, what bears interest now.
@@ -50,7 +50,7 @@ struct LoanState {
     uint256 remainder;
 }
 
-/// @notice What keeps the amount that can be lent from being larger.
+/// @notice The constraint that limits the lendable amount.
 enum LendingLimit {
     /// The loan is not open, or lending has ended.
     Closed,
@@ -66,34 +66,38 @@ enum LendingLimit {
     TestTooOld,
     /// The principal of the terms.
     Principal,
-    /// All debt ÷ value of the accepted GPUs is at most MAX_LTV_BPS. GPUs that were removed since the test do not count.
+    /// All debt ÷ value of the accepted GPUs is at most MAX_LTV_BPS. GPUs that were removed since the test do not
+    /// count.
     LoanToValue,
-    /// Loans pay what shares do not, and only for accepted GPUs: at most (price − shares sold) × accepted ÷ planned GPUs.
+    /// Loans pay what shares do not, and only for accepted GPUs: at most (price − shares sold) × accepted ÷ planned
+    /// GPUs.
     HardwarePrice
 }
 
 /// @title Facility
 /// @notice A loan to a cluster: an ERC-4626 vault for its lenders, and a tranche of its Waterfall.
 ///
-///         **Lending.** What is deposited goes straight to the payee. Vault shares cost their part of the debt, so whoever
-///         lends later does not earn the interest of earlier lenders. `lendable` checks the covenants. Principal is not
-///         due while lending is open, so the price of a vault share never falls before the last one is sold.
+///         **Lending.** What is deposited goes straight to the payee. Vault shares cost their part of the debt, so
+///         whoever lends later does not earn the interest of earlier lenders. `lendable` checks the covenants.
+///         Principal is not due while lending is open, so the price of a vault share never falls before the last one is
+///         sold.
 ///
 ///         **Debt service.** Interest is simple, on principal, by the second. The table gives the principal that may be
-///         outstanding after each period of PERIOD_SECONDS, with straight lines between. With `B` lent, `I(t)` interest so
-///         far, `T(t)` the table's principal, and `X` repaid outside the Waterfall,
+///         outstanding after each period of PERIOD_SECONDS, with straight lines between. With `B` lent, `I(t)` interest
+///         so far, `T(t)` the table's principal, and `X` repaid outside the Waterfall,
 ///
 ///             serviceDueUsd6(t) = max(0, ⌈I(t)⌉ + B − ⌊T(t)⌋ − X).
 ///
-///         T is B before the table starts, and 0 afterwards while a cash sweep is ordered, and once the cluster is retired.
-///         A payment covers interest first. More than is due covers the next instalments.
+///         T is B before the table starts, and 0 afterwards while a cash sweep is ordered, and once the cluster is
+///         retired. A payment covers interest first. More than is due covers the next instalments.
 ///
-///         **Payments** are divided among all vault shares at the moment when they are booked. Vault shares cannot be redeemed:
-///         lenders claim, or sell their vault shares. Transfers pass the holding rules.
+///         **Payments** are divided among all vault shares at the moment when they are booked. Vault shares cannot be
+///         redeemed: lenders claim, or sell their vault shares. Transfers pass the holding rules.
 ///
-/// @dev Assumes of the stablecoin: 6 decimals; balances change by transfers alone. Short arrivals are refused. Outgoing
-///      transfers are the last thing a call does, and one refused (a blacklisted lender) stops that lender's claim alone.
-///      Assumes of the Vehicle: `financing` counts all facilities of the cluster, this one included.
+/// @dev Assumes that the stablecoin has 6 decimals and that balances change only by transfers. A payment reverts if too
+///      little arrives. Outgoing transfers come last, and a rejected one (a blacklisted lender) blocks only that
+///      lender's claim. Assumes that the Vehicle's `financing` covers all facilities of the cluster, including this
+///      one.
 interface ILendingVault is IFacility, IERC4626 {
     /// @notice The terms are set. `table` is that of `open`.
     event LoanOpened(LoanTerms terms, uint16[] table);
@@ -112,61 +116,63 @@ interface ILendingVault is IFacility, IERC4626 {
     /// @notice The cluster has no registered share, whose freezes, recoveries and payees apply here.
     error Facility_NoShare(ClusterId clusterId);
     error Facility_NotTheVehicle(address account, address vehicle);
-    /// @notice Something was lent, or can be until `lendUntil`.
+    /// @notice The terms cannot change: money was lent, or lending is open until `lendUntil`.
     error Facility_AlreadyOpen(uint256 lentUsd6, uint256 lendUntil);
     /// @notice `term` is `value`, outside [`minimum`, `maximum`].
     error Facility_TermOutOfRange(string term, uint256 value, uint256 minimum, uint256 maximum);
     error Facility_ZeroAddress();
     /// @notice Money paid to `payee`, the Offering, the Vehicle or a facility of the cluster, would be lost.
     error Facility_InvalidPayee(address payee);
-    /// @notice The facility is no tranche of the cluster's Waterfall: nothing would repay the loan.
+    /// @notice The facility is not a tranche of the cluster's Waterfall: nothing would repay the loan.
     error Facility_NotATranche(ClusterId clusterId);
-    /// @notice Point `index` of the table is `value`, above the one before it; or the last one, and not 0.
+    /// @notice Point `index` of the table exceeds `limit`: the previous point, or 0 for the last one.
     error Facility_TablePointTooHigh(uint256 index, uint256 value, uint256 limit);
     /// @notice `limitUsd6` can be lent now, because of `reason`.
     error Facility_NotLendable(uint256 amountUsd6, uint256 limitUsd6, LendingLimit reason);
-    /// @notice A deposit would bring `shares` vault shares; at least `minimum` are needed.
+    /// @notice The deposit would mint `shares` vault shares; at least `minimum` are required.
     error Facility_DepositTooSmall(uint256 shares, uint256 minimum);
-    /// @notice Of `amountUsd6`, `received` arrived. A payee cannot lend to itself.
+    /// @notice Only `received` of `amountUsd6` arrived. A payee cannot lend to itself.
     error Facility_Short(uint256 amountUsd6, uint256 received);
     error Facility_NotRedeemable();
     error Facility_NothingToBook();
     error Facility_NothingToClaim(address lender);
-    /// @notice `account` is frozen whole in the cluster's share.
+    /// @notice `account` is completely frozen in the cluster's share.
     error Facility_Frozen(address account);
     /// @notice `account` was not recovered in the cluster's share.
     error Facility_NotRecovered(address account);
-    /// @notice `account` is neither the agent nor, after lending has ended, a lender with more than half of the vault shares.
+    /// @notice `account` is neither the agent nor, after lending has ended, a lender with more than half of the vault
+    ///         shares.
     error Facility_NotTheAgent(address account, address agent);
 
-    /// @notice Divide among the lenders what the Waterfall has assigned since the last time. Open to all. Interest on the
-    ///         principal in it stops now.
+    /// @notice Divide among the lenders what the Waterfall has assigned since the last time. Anyone can call. Interest
+    ///         on the principal in it stops now.
     /// @return amountUsd6 Never zero (NothingToBook instead).
     function book() external returns (uint256 amountUsd6);
 
-    /// @notice Pay `lender` the whole units of what was earned, by anyone, to the payee that the lender set in the cluster's
-    ///         share; of a recovered wallet to the payee of the wallet that replaced it. Not while either is frozen whole.
+    /// @notice Pay the whole units of `lender`'s earnings to the payee that the lender set in the cluster's share. For
+    ///         a recovered wallet, pay the replacement's payee. Reverts while either wallet is completely frozen.
+    ///         Anyone can call.
     /// @return amountUsd6 Never zero (NothingToClaim instead).
     function claim(address lender) external returns (uint256 amountUsd6);
 
-    /// @notice Move the vault shares of a wallet that was recovered in the cluster's share to the last wallet that replaced
-    ///         it. Open to all.
+    /// @notice Move the vault shares of a wallet that was recovered in the cluster's share to the last wallet that
+    ///         replaced it. Anyone can call.
     function recover(address lost) external;
 
-    /// @notice Order or end a cash sweep: all income after operating cost and more senior lenders repays this loan. It acts once
-    ///         lending has ended. For the cluster's TRUSTEE.
+    /// @notice Order or end a cash sweep: all income after operating cost and more senior lenders repays this loan. It
+    ///         acts once lending has ended. Caller: the cluster's TRUSTEE.
     /// @param document SHA-256 of the document that says why.
     function sweepCash(bool on, bytes32 document) external;
 
-    /// @notice Replace the agent. For the agent; once lending has ended, also for a lender with more than half of the vault
-    ///         shares who is not frozen whole.
+    /// @notice Replace the agent. The agent can call at any time. Once lending has ended, so can a lender with more
+    ///         than half of the vault shares who is neither blocked nor completely frozen.
     function setAgent(address account) external;
 
-    /// @notice What can be lent now, and what keeps it from being more.
+    /// @notice The amount that can be lent now, and the constraint that limits it.
     function lendable() external view returns (uint256 amountUsd6, LendingLimit limit);
 
-    /// @notice Fewest vault shares that a deposit must bring now. The first deposit brings as many as it has 10⁻⁶ dollars, and at
-    ///         least a tenth of the principal: it makes the terms final.
+    /// @notice Minimum number of vault shares that a deposit must bring now. The first deposit brings as many as it has
+    ///         10⁻⁶ dollars, and at least a tenth of the principal: it makes the terms final.
     function minMint() external view returns (uint256 shares);
 
     function loan() external view returns (LoanState memory);

@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import {Refusal} from "../compliance/interfaces/IHoldingRules.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 
-/// @notice Where an offering is. It follows from time and totals; no call sets it.
+/// @notice The state of an offering. It is derived from the time and the totals.
 enum OfferingState {
     /// There is no offering.
     None,
@@ -14,21 +14,23 @@ enum OfferingState {
     Allotting,
     /// Shares for at least the soft cap were issued. The payee is paid as hardware is ordered and accepted.
     Sold,
-    /// The cluster went live in time and `deliverBy` has passed: what is not due to the payee goes back to the subscribers.
+    /// The cluster went live in time and `deliverBy` has passed: what is not due to the payee goes back to the
+    /// subscribers.
     Settled,
-    /// The soft cap was missed, the cluster did not go live in time, or the offering was cancelled: all money that was not
-    /// released goes back to the subscribers.
+    /// The soft cap was missed, the cluster did not go live in time, or the offering was cancelled: all money that was
+    /// not released goes back to the subscribers.
     Failed
 }
 
 /// @notice What is offered, fixed before anybody pays. A share is a whole one, 10⁶ of its smallest unit.
 /// @param priceUsd6 Price of a share, in 10⁻⁶ dollars.
-/// @param softCapShares Fewest shares that must be issued.
-/// @param hardCapShares Most shares that can be subscribed.
+/// @param softCapShares Minimum number of shares that must be issued.
+/// @param hardCapShares Maximum number of shares that can be subscribed.
 /// @param closesAt Unix second from which nobody can subscribe.
-/// @param deliverBy Unix second by which the cluster must be live. Hardware accepted later is not paid from this offering.
-/// @param onOrderBps Part of the price that is due when the shares are sold, in 1/10,000. The rest is due in proportion to the
-///        accepted GPUs.
+/// @param deliverBy Unix second by which the cluster must be live. Hardware accepted later is not paid from this
+///        offering.
+/// @param onOrderBps Part of the price that is due when the shares are sold, in 1/10,000. The rest is due in proportion
+///        to the accepted GPUs.
 /// @param payee Who is paid: whoever sells the hardware or has financed it.
 /// @param prospectus SHA-256 of the prospectus.
 struct OfferingTerms {
@@ -48,7 +50,7 @@ struct OfferingTerms {
 /// @param subscribers Investors with a subscription, whatever the number of their wallets.
 /// @param issuedShares Of the subscribed shares, those that were issued.
 /// @param plannedGpus GPUs that the offering is for.
-/// @param acceptedGpus Most GPUs that an acceptance test accepted before `deliverBy`.
+/// @param acceptedGpus Maximum number of GPUs that an acceptance test accepted before `deliverBy`.
 /// @param releasedUsd6 Paid to the payee.
 /// @param returnedUsd6 Of that, given back.
 /// @param refundedUsd6 Paid back to subscribers, withdrawn subscriptions aside.
@@ -85,18 +87,18 @@ struct Subscription {
 ///
 ///             issued × price × (onOrder + (1 − onOrder) × min(1, accepted ÷ planned GPUs)), rounded down.
 ///
-///         **To the subscribers** goes the price of shares that were not issued; after `deliverBy`, or if the offering failed,
-///         also their part of what the payee does not get. Each keeps bearing the price of their shares × what the payee
-///         keeps ÷ issued, rounded up.
+///         **The subscribers** get back the price of shares that were not issued. After `deliverBy`, or if the offering
+///         failed, they also get their part of the money that the payee does not keep. Each subscriber bears (price of
+///         their shares) × (amount that the payee keeps) ÷ (price of all issued shares), rounded up.
 ///
-///         Refunds go to the payee that the investor set in the cluster's share; of a recovered wallet to the payee of
-///         the wallet that replaced it; not while either is frozen whole. They ask nothing of the Vehicle, and no pause
-///         stops them.
+///         Refunds go to the payee that the investor set in the cluster's share; for a recovered wallet, to the
+///         replacement's payee. They revert while either wallet is completely frozen. They do not call the Vehicle, and
+///         the guardian cannot pause them.
 ///
-/// @dev Assumes of the stablecoin: 6 decimals; balances change by transfers alone. Short arrivals are refused. The transfer is
-///      the last thing a call does, and one refused (a blacklisted investor or payee) stops that payment alone.
-///      Assumes of a Vehicle that the registrar compared its code with the release before it opened the cluster's funding:
-///      until then, nobody can pay.
+/// @dev Assumes that the stablecoin has 6 decimals and that balances change only by transfers. A payment reverts if too
+///      little arrives. Transfers come last, and a rejected one (a blacklisted investor or payee) blocks only that
+///      payment. Assumes that the registrar compared the Vehicle's code with the release before opening the cluster's
+///      funding. Nobody can subscribe until then.
 interface IOffering {
     event SharesOffered(
         ClusterId indexed clusterId, address indexed vehicle, uint32 plannedGpus, OfferingTerms terms
@@ -112,8 +114,8 @@ interface IOffering {
     event SubscriptionWithdrawn(
         ClusterId indexed clusterId, address indexed investor, uint256 shares, uint256 totalShares
     );
-    /// @notice The shares that `investor` paid for were issued to `holder`, `totalShares` so far. Another holder than the
-    ///         investor is the wallet that replaced the investor's.
+    /// @notice The shares that `investor` paid for were issued to `holder`; `totalShares` are issued so far. `holder`
+    ///         differs from `investor` only if that wallet was recovered.
     event SharesAllotted(
         ClusterId indexed clusterId,
         address indexed investor,
@@ -149,7 +151,8 @@ interface IOffering {
     error Offering_UnsupportedStablecoin(address stablecoin, uint8 decimals, uint8 required);
     /// @notice `caller` is not `expected`: the cluster's issuer, or the Vehicle that made the offering.
     error Offering_NotTheVehicle(address caller, address expected);
-    /// @notice The offering's Vehicle is not the cluster's issuer any more: no new money is taken, and the payee is not paid.
+    /// @notice The offering's Vehicle is not the cluster's issuer any more: no new money is taken, and the payee is not
+    ///         paid.
     error Offering_VehicleReplaced(ClusterId clusterId, address vehicle);
     error Offering_AlreadyOffered(ClusterId clusterId);
     /// @notice `term` is `value`, outside [`minimum`, `maximum`].
@@ -157,15 +160,16 @@ interface IOffering {
     error Offering_WrongState(ClusterId clusterId, OfferingState state);
     /// @notice Funding was opened already, or the cluster is unknown.
     error Offering_NotProposed(ClusterId clusterId);
-    /// @notice `payee` is zero, or money paid to it would be lost: the Offering, the Vehicle or a facility of the cluster.
+    /// @notice `payee` is zero, or money paid to it would be lost: the Offering, the Vehicle or a facility of the
+    ///         cluster.
     error Offering_InvalidPayee(address payee);
     /// @notice The registrar has not opened the cluster's funding, or it is over.
     error Offering_NotInFunding(ClusterId clusterId);
     error Offering_InflowPaused(uint256 untilAt);
     /// @notice `shares` is zero, or more than `limit`, what is left.
     error Offering_SharesOutOfRange(uint256 shares, uint256 limit);
-    /// @notice The holding rules would refuse `investor` with `shares`; `limit` as in `IHoldingRules.refusalOf`. The maximum
-    ///         counts `shares` of all the investor's wallets.
+    /// @notice The holding rules would refuse `investor` with `shares`; `limit` as in `IHoldingRules.refusalOf`. The
+    ///         maximum counts `shares` of all the investor's wallets.
     error Offering_InvestorRefused(address investor, uint256 shares, Refusal refusal, uint256 limit);
     /// @notice The attestation of `investor` ends at `expiresAt`, before the allotment does at `limit`.
     error Offering_AttestationTooShort(address investor, uint256 expiresAt, uint256 limit);
@@ -174,7 +178,7 @@ interface IOffering {
     error Offering_NotSubscribed(ClusterId clusterId, address investor);
     /// @notice Subscriptions could be withdrawn until `limit`.
     error Offering_TooLateToWithdraw(uint256 limit);
-    /// @notice Of `amountUsd6`, `received` arrived.
+    /// @notice Only `received` of `amountUsd6` arrived.
     error Offering_Short(uint256 amountUsd6, uint256 received);
     error Offering_NothingToRelease(ClusterId clusterId);
     error Offering_NothingToRefund(ClusterId clusterId, address investor);
@@ -185,46 +189,49 @@ interface IOffering {
     /// @notice The payee has `releasedUsd6`, or the cluster is live.
     error Offering_TooLateToCancel(ClusterId clusterId, uint256 releasedUsd6);
 
-    /// @notice Offer the shares of a Proposed cluster, once. For the cluster's issuer, a Vehicle.
+    /// @notice Offer the shares of a Proposed cluster, once. Caller: the cluster's issuer, a Vehicle.
     /// @param plannedGpus GPUs that the money is for.
     function offer(ClusterId clusterId, uint32 plannedGpus, OfferingTerms calldata terms) external;
 
-    /// @notice Pay for `shares` of `investor`, who bears all later decisions. First come, first served. Takes the price from the
-    ///         caller, who has approved it. Open to all, while Open.
-    /// @dev Asks the holding rules about all shares that the investor subscribed: each wallet must have the minimum, all together
-    ///      at most the maximum. They are asked again at the allotment.
+    /// @notice Subscribe `shares` for `investor`, who then owns the subscription. First come, first served. Takes the
+    ///         price from the caller, who has approved it. Anyone can call, while Open.
+    /// @dev Asks the holding rules about all shares that the investor subscribed: each wallet must have the minimum,
+    ///      all together at most the maximum. They are asked again at the allotment.
     function subscribe(ClusterId clusterId, address investor, uint256 shares) external;
 
     /// @notice Cancel the caller's subscription and pay it back, until WITHDRAWAL_NOTICE_SECONDS before `closesAt`.
     function withdraw(ClusterId clusterId) external;
 
-    /// @notice Issue the shares of subscribers, while Allotting. Open to all. Skips accounts without a subscription or with their
-    ///         shares, and accounts that the holding rules refuse.
+    /// @notice Issue the shares of subscribers, while Allotting. Anyone can call. Skips accounts without a subscription
+    ///         or with their shares, and accounts that the holding rules refuse.
     function allot(ClusterId clusterId, address[] calldata investors) external;
 
-    /// @notice Pay the payee what is due, while Sold or Settled. Open to all.
+    /// @notice Pay the payee what is due, while Sold or Settled. Anyone can call.
     /// @return amountUsd6 Never zero (NothingToRelease instead).
     function release(ClusterId clusterId) external returns (uint256 amountUsd6);
 
-    /// @notice Return released money, such as the deposit for a cancelled order. Takes it from the caller, who has approved
-    ///         it. Open to all. It goes to the subscribers, or to a new payee if one is named while Sold.
+    /// @notice Return released money, such as the deposit for a cancelled order. Takes it from the caller, who has
+    ///         approved it. Anyone can call. It goes to the subscribers, or to a new payee if one is named while Sold.
     function giveBack(ClusterId clusterId, uint256 amountUsd6) external;
 
-    /// @notice Pay `investor` what is refundable, while Sold, Settled or Failed. Open to all.
+    /// @notice Pay `investor` what is refundable, while Sold, Settled or Failed. Anyone can call.
     /// @return amountUsd6 Never zero (NothingToRefund instead).
     function refund(ClusterId clusterId, address investor) external returns (uint256 amountUsd6);
 
-    /// @notice End the offering. For the sponsor and the TRUSTEE, while the payee has nothing and the cluster is not live. For
-    ///         everybody once the registrar has replaced the Vehicle: the money could not reach the payee any more.
+    /// @notice Cancel the offering. The sponsor and the TRUSTEE can call while the payee holds no released money and
+    ///         the cluster is not live. Anyone can call once the registrar has replaced the Vehicle, because the payee
+    ///         can no longer be paid.
     function cancel(ClusterId clusterId) external;
 
-    /// @notice Note that a test accepted `gpus`. Without effect unless Sold, or if a test accepted as many before. For the Vehicle.
+    /// @notice Note that a test accepted `gpus`. Without effect unless Sold, or if a test accepted as many before.
+    ///         Caller: the Vehicle.
     function recordAccepted(ClusterId clusterId, uint256 gpus) external;
 
-    /// @notice Name a new payee. For the Vehicle. While Sold, it can also be paid what the previous one has returned.
+    /// @notice Name a new payee. Caller: the Vehicle. While Sold, it can also be paid what the previous one has
+    ///         returned.
     function changePayee(ClusterId clusterId, address payee) external;
 
-    /// @notice Name a later `deliverBy`, while Sold or before. For the Vehicle.
+    /// @notice Name a later `deliverBy`, while Sold or before. Caller: the Vehicle.
     function postpone(ClusterId clusterId, uint40 deliverBy) external;
 
     function stateOf(ClusterId clusterId) external view returns (OfferingState);

@@ -34,7 +34,8 @@ struct Financing {
 /// @param transferAgent Proposes freezes, forced transfers and recoveries.
 /// @param maxTariffUsd6PerKwh Highest tariff that the TRUSTEE can set alone.
 /// @param maxContractedRateUsd6PerGpuHour Highest contracted rate that the TRUSTEE can set alone.
-/// @param testEpochs Final epochs that an acceptance test measures, 1 to MAX_TEST_EPOCHS; DEFAULT_TEST_EPOCHS is a week.
+/// @param testEpochs Final epochs that an acceptance test measures, 1 to MAX_TEST_EPOCHS; DEFAULT_TEST_EPOCHS is a
+///        week.
 /// @param limits The holding rules. Their lock-ups act once the cluster is live; until then nobody can send a share.
 /// @param excludedCountries ISO 3166-1 numeric codes; they count if `limits` excludes countries.
 struct Charter {
@@ -47,16 +48,16 @@ struct Charter {
     uint16[] excludedCountries;
 }
 
-/// @notice Who has a say in a cluster: whoever built it, the holders' trustee, and the agent of the most senior facility that
-///         is owed money.
+/// @notice Who has a say in a cluster: whoever built it, the holders' trustee, and the agent of the most senior
+///         facility that is owed money.
 enum Office {
     Sponsor,
     Trustee,
     LeadAgent
 }
 
-/// @notice What an office said of a call.
-/// @param account Who said it; it counts while the account holds the office.
+/// @notice An office's decision on a call.
+/// @param account The account that decided. The decision counts while it holds the office.
 /// @param givenAt Unix second; it counts for CONSENT_SECONDS.
 /// @param agreed Whether it agreed; otherwise it objected.
 struct Consent {
@@ -68,10 +69,10 @@ struct Consent {
 /// @title Vehicle
 /// @notice Holds a cluster's ISSUER power and limits its use, so that no single party can change what investors bought.
 ///
-///         **Routine** is the TRUSTEE's alone: to go live, and to change the specification within the charter.
+///         **Routine** changes need only the TRUSTEE: going live, and changing the specification within the charter.
 ///
-///         **Everything else** is a call that the offices consent to. Anyone can then have the Vehicle make it, `notice` after
-///         the last consent:
+///         **Everything else** is a call that the offices consent to. Anyone can then have the Vehicle make it,
+///         `notice` after the last consent:
 ///
 ///         | situation                                   | consents                     | notice                               |
 ///         |---------------------------------------------|------------------------------|--------------------------------------|
@@ -81,17 +82,18 @@ struct Consent {
 ///
 ///         There is a lead agent only while a facility is owed money.
 ///
-///         **Acceptance.** A test compares two readings of the oracle's meters that are at least `testEpochs` apart. The GPUs that
-///         were registered throughout are accepted if GPUs were available for at least MIN_AVAILABLE_BPS of their time. Passed
-///         or failed, the next test starts at the newer reading. A test also fails if GPUs were removed during it, or if it
-///         became more than MAX_EXTRA_EPOCHS longer than `testEpochs`.
+///         **Acceptance.** A test compares two readings of the oracle's meters that are at least `testEpochs` apart.
+///         The GPUs that were registered throughout are accepted if GPUs were available for at least MIN_AVAILABLE_BPS
+///         of their time. Passed or failed, the next test starts at the newer reading. A test also fails if GPUs were
+///         removed during it, or if it became more than MAX_EXTRA_EPOCHS longer than `testEpochs`.
 ///
-/// @dev Assumes of a facility that the registrar compared its code with the release before it opened the cluster's funding.
+/// @dev Assumes that the registrar compared each facility's code with the release before opening the cluster's funding.
 interface IVehicle {
     event VehicleConstituted(ClusterId indexed clusterId, address[] facilities, Charter charter);
     /// @notice The cluster is live, as `trustee` certified.
     event HardwareInstalled(ClusterId indexed clusterId, address indexed trustee, bytes32 certificate);
-    /// @notice Of `gpus` × the time from after `fromEpoch` to the end of `toEpoch`, GPUs were available for `availableGpuSeconds`.
+    /// @notice Of `gpus` × the time from after `fromEpoch` to the end of `toEpoch`, GPUs were available for
+    ///         `availableGpuSeconds`.
     event HardwareTested(
         ClusterId indexed clusterId,
         bool indexed passed,
@@ -142,29 +144,32 @@ interface IVehicle {
     error Vehicle_TooLateToGoLive(uint256 startsAt, uint256 deliverBy);
     /// @notice The specification of `epoch`, the cluster's first, has no GPU set.
     error Vehicle_NoGpuSet(uint32 epoch);
-    /// @notice The change needs the consent of the offices: only roots, GPU count, tariff and contracted rate are routine.
+    /// @notice The change needs the consent of the offices: only roots, GPU count, tariff and contracted rate are
+    ///         routine.
     error Vehicle_NotRoutine();
-    /// @notice The Waterfall may have read the specification of `epoch`, the cluster's first.
+    /// @notice The cluster went live with the specification of `epoch`, its first. A Waterfall of release 0.1.0 may
+    ///         already have cached it.
     error Vehicle_SpecInUse(uint32 epoch);
     /// @notice The last Final epoch is `epoch`; the test ends with `lastEpoch`. Zeros before the cluster is live.
     error Vehicle_TestRunning(uint32 epoch, uint32 lastEpoch);
     error Vehicle_NotAnOffice(address caller);
     /// @notice The Vehicle never sends `selector` to `target`.
     error Vehicle_CallNotAllowed(address target, bytes4 selector);
-    /// @notice `office` has not agreed, or not lately; of the sponsor: has objected.
+    /// @notice `office` has not agreed, or its consent has lapsed. For the sponsor, it means an objection.
     error Vehicle_ConsentMissing(Office office);
     /// @notice The notice ends at `readyAt`.
     error Vehicle_NoticeRunning(uint256 readyAt);
-    /// @notice Of `amountUsd6`, `received` arrived.
+    /// @notice Only `received` of `amountUsd6` arrived.
     error Vehicle_Short(uint256 amountUsd6, uint256 received);
-    /// @notice The price leaves the facilities `debtUsd6` short. Only in default can it.
+    /// @notice The price leaves `debtUsd6` unpaid. That is allowed only in default.
     error Vehicle_LendersUnpaid(uint256 debtUsd6);
 
     // ------------------------------------------------------------------ before and during the sale
 
-    /// @notice Bind the Vehicle to its Proposed cluster, once: append `facilities` to the Waterfall, the most senior first, appoint
-    ///         operator and transfer agent, set the holding rules, and offer the shares. For the sponsor.
-    /// @dev Planned are the GPUs of the cluster's specification, and their price is its `pricePaidUsd6`.
+    /// @notice Bind the Vehicle to its Proposed cluster, once: append `facilities` to the Waterfall, the most senior
+    ///         first, appoint operator and transfer agent, set the holding rules, and offer the shares. Caller: the
+    ///         sponsor.
+    /// @dev The planned GPUs and their price are the `gpuCount` and `pricePaidUsd6` of the cluster's specification.
     function constitute(
         ClusterId clusterId_,
         address[] calldata facilities_,
@@ -172,29 +177,31 @@ interface IVehicle {
         OfferingTerms calldata terms
     ) external;
 
-    /// @notice Issue `amount` of the share's smallest unit to `investor`. For the Offering, which holds the money.
+    /// @notice Issue `amount` of the share's smallest unit to `investor`. Caller: the Offering, which holds the money.
     function issue(address investor, uint256 amount) external;
 
-    /// @notice Go live, while the offering is Sold, and put the lock-ups of the charter in force, or shorter ones that the
-    ///         offices have agreed to. For the TRUSTEE. Limits that wait for the end of their notice have to be scheduled again.
+    /// @notice Go live, while the offering is Sold, and put the lock-ups of the charter in force, or shorter ones that
+    ///         the offices have agreed to. Caller: the TRUSTEE. Limits that wait for the end of their notice have to be
+    ///         scheduled again.
     /// @param certificate SHA-256 of the document that says that the GPUs are installed.
     function goLive(bytes32 certificate) external;
 
     // ------------------------------------------------------------------ routine
 
-    /// @notice Schedule a specification with other roots, tariff or contracted rate up to the charter's, or another number of GPUs,
-    ///         up to the plan and, once the cluster is live, no fewer than now. For the TRUSTEE.
+    /// @notice Schedule a specification with other roots, tariff or contracted rate up to the charter's, or another
+    ///         number of GPUs, up to the plan and, once the cluster is live, no fewer than now. Caller: the TRUSTEE.
     function scheduleSpec(uint32 fromEpoch, ClusterSpec calldata spec) external;
 
-    /// @notice Withdraw the scheduled specification, unless it is the cluster's first. For the TRUSTEE.
+    /// @notice Withdraw the scheduled specification, unless it is the cluster's first. Caller: the TRUSTEE.
     function withdrawSpec() external;
 
-    /// @notice Test the GPUs, once `testEpochs` epochs after the last test's are Final. Open to all.
+    /// @notice Test the GPUs, once `testEpochs` epochs after the last test's are Final. Anyone can call.
     function accept() external returns (bool passed);
 
     // ------------------------------------------------------------------ by consent
 
-    /// @notice Agree or object to the Vehicle sending `data` to `target`, for every office that the caller holds. Possible calls:
+    /// @notice Agree or object to the Vehicle sending `data` to `target`, for every office that the caller holds.
+    ///         Possible calls:
     ///
     ///         | target            | functions                                           |
     ///         |-------------------|-----------------------------------------------------|
@@ -207,12 +214,13 @@ interface IVehicle {
     ///         | a facility        | `open`                                              |
     function consent(address target, bytes calldata data, bool agreed) external;
 
-    /// @notice Make a call that the offices have consented to, once. Open to all.
+    /// @notice Make a call that the offices have consented to, once. Anyone can call.
     function act(address target, bytes calldata data) external returns (bytes memory answer);
 
-    /// @notice Settle the sale or total loss of the cluster: take the price from `payer`, who has approved it, repay the facilities by
-    ///         seniority, pay what the operator is short of, retire the cluster, and give the rest to the holders. By `act`.
-    ///         While the guardian has paused the Waterfall's inflow, at most 7 days, it reverts if the operator is to be paid.
+    /// @notice Settle the sale or total loss of the cluster: take the price from `payer`, who has approved it, repay
+    ///         the facilities by seniority, pay what the operator is short of, retire the cluster, and give the rest to
+    ///         the holders. By `act`. While the guardian has paused the Waterfall's inflow, at most 7 days, it reverts
+    ///         if the operator is to be paid.
     /// @param document SHA-256 of the contract of sale, or of the insurer's settlement.
     function windUp(address payer, uint256 priceUsd6, ProceedsKind kind, bytes32 document) external;
 
@@ -229,8 +237,8 @@ interface IVehicle {
     /// @notice The Offering, which sells the cluster's shares.
     function offering() external view returns (address);
 
-    /// @notice Whether the registry names this contract as the cluster's issuer. If not, the registrar has replaced it: no new
-    ///         money may go to a payee.
+    /// @notice Whether the registry names this contract as the cluster's issuer. If not, the registrar has replaced it:
+    ///         no new money may go to a payee.
     function isIssuer() external view returns (bool);
 
     function hardware() external view returns (Hardware memory);
@@ -246,12 +254,13 @@ interface IVehicle {
     /// @notice Who speaks for the lenders, and whether that facility is in default; zeros while none is owed money.
     function leadAgent() external view returns (address agent, bool isInDefault);
 
-    /// @notice What `office` said of a call; zeros if nothing, or if it does not count any more.
+    /// @notice The decision of `office` on a call; zeros if there is none, or it no longer counts.
     function consentOf(address target, bytes calldata data, Office office)
         external
         view
         returns (Consent memory);
 
-    /// @notice The Unix second from which `act` makes the call, or an error that names the office whose consent is missing.
+    /// @notice The Unix second from which `act` makes the call, or an error that names the office whose consent is
+    ///         missing.
     function readyAt(address target, bytes calldata data) external view returns (uint256);
 }

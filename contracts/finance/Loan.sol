@@ -3,7 +3,7 @@ pragma solidity 0.8.37;
 
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 
-/// @notice What a loan's debt service follows from, beside its table. Two slots.
+/// @notice The inputs of a loan's debt service, apart from its table. Two slots.
 /// @param lentUsd6 Principal lent so far, repaid or not.
 /// @param principalUsd6 Of that, what bears interest.
 /// @param prepaidUsd6 Repaid outside the Waterfall.
@@ -25,7 +25,7 @@ struct Loan {
 
 using LoanLib for Loan global;
 
-/// @notice The arithmetic of a loan. It answers for every loan and every second below 2^40.
+/// @notice The arithmetic of a loan. It never reverts for a timestamp below 2^40.
 library LoanLib {
     using Math for uint256;
 

@@ -33,7 +33,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
     /// @notice How long shares are issued after the close, in seconds.
     uint256 public constant ALLOTMENT_SECONDS = 7 days;
 
-    /// @notice Before the close, how long subscriptions are binding: others can take what was withdrawn before.
+    /// @notice Withdrawals end this long before the close, so that others can still subscribe the withdrawn shares.
     uint256 public constant WITHDRAWAL_NOTICE_SECONDS = 2 days;
 
     /// @notice Longest time for which an offering can be open, and between now and `deliverBy`.
@@ -76,7 +76,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
     mapping(ClusterId clusterId => Sale) private _sales;
     mapping(ClusterId clusterId => mapping(address investor => Subscription)) private _subscriptions;
 
-    /// @param stablecoin What shares are paid in; it must have 6 decimals.
+    /// @param stablecoin The token for shares; it must have 6 decimals.
     constructor(
         IAuthority authority_,
         IClusterRegistry registry,
@@ -133,7 +133,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         _check("deliverBy", deliverBy, after_ + 1, block.timestamp + MAX_DELIVERY_SECONDS);
     }
 
-    /// @dev What was paid to the escrow itself, the Vehicle or a facility would belong to nobody.
+    /// @dev The amount paid to the escrow itself, the Vehicle or a facility would belong to nobody.
     function _setPayee(Sale storage sale, address payee) private {
         address vehicle = sale.vehicle;
         bool isLost = payee == address(0) || payee == address(this) || payee == vehicle;
@@ -148,7 +148,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
     /// @inheritdoc IOffering
     function changePayee(ClusterId clusterId, address payee) external {
         Sale storage sale = _ofCaller(clusterId);
-        // Later, subscribers can have been refunded from what was returned.
+        // Only while Sold: later, the returned money may already have been refunded.
         if (_state(clusterId, sale) == OfferingState.Sold) {
             (sale.releasedUsd6, sale.returnedUsd6) = (sale.releasedUsd6 - sale.returnedUsd6, 0);
         }
@@ -197,7 +197,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
     }
 
     function _isTrustee(ClusterId clusterId) private view returns (bool isMember) {
-        // The Authority grants powers over a cluster without delay only.
+        // Cluster roles never have an execution delay.
         // slither-disable-next-line unused-return
         (isMember,) = IAuthority(authority()).hasRole(Powers.over(Powers.TRUSTEE, clusterId), msg.sender);
     }
@@ -261,7 +261,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         _take(shares * sale.priceUsd6);
     }
 
-    /// @dev Whoever is refused now is told why before paying. What can change until the allotment is asked again there.
+    /// @dev Rejects an investor with the reason before any money is taken. The allotment checks the rules again.
     /// @param besides What the investor subscribed with other wallets.
     function _checkInvestor(
         ClusterId clusterId,
@@ -273,12 +273,12 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         Cluster memory cluster = REGISTRY.cluster(clusterId);
         if (cluster.status != ClusterStatus.Funding) revert Offering_NotInFunding(clusterId);
         (Refusal refusal, uint256 limit) = _refusalOf(cluster.share, investor, shares);
-        // The minimum is that of each wallet, since the others can still withdraw; the maximum that of all together.
+        // The minimum applies to each wallet, since the others can still withdraw. The maximum applies to their sum.
         if (refusal == Refusal.None && besides != 0) {
             shares += besides;
             (refusal, limit) = _refusalOf(cluster.share, investor, shares);
         }
-        // A share never admits itself, which the holding rules leave to it.
+        // The share rejects itself as a holder, but the holding rules do not check that.
         if (investor == cluster.share) refusal = Refusal.ReceiverNotAttested;
         if (refusal != Refusal.None) {
             revert Offering_InvestorRefused(investor, shares, refusal, limit);
@@ -338,8 +338,8 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev Asks before it issues instead of catching a refusal: with too little gas, a stranger could otherwise have anybody
-    ///      refused. One by one, because each issue can use up a limit for the next.
+    /// @dev Checks the rules first instead of catching a revert, which a stranger could cause by sending too little
+    ///      gas. Issues one at a time, because each issue can use up a limit.
     function _allot(ClusterId clusterId, Sale storage sale, IClusterShare share, address investor) private {
         Subscription storage subscription = _subscriptions[clusterId][investor];
         uint48 shares = subscription.shares;
@@ -367,7 +367,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
 
     // ------------------------------------------------------------------ money
 
-    /// @dev Everything is counted, so that no other offering's money can make up for what did not arrive.
+    /// @dev Requires the full amount to arrive, so that other offerings' money never covers a shortfall.
     function _take(uint256 amountUsd6) private {
         uint256 before = STABLECOIN.balanceOf(address(this));
         STABLECOIN.safeTransferFrom(msg.sender, address(this), amountUsd6);
@@ -422,7 +422,8 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         STABLECOIN.safeTransfer(payee, amountUsd6);
     }
 
-    /// @dev What was due stays due: a payee whose stablecoin was paused on the last day does not lose it to the subscribers.
+    /// @dev What was due stays due: a payee whose stablecoin was paused on the last day does not lose it to the
+    ///      subscribers.
     function _dueUsd6(Sale storage sale) private view returns (uint256) {
         if (_issuedUsd6(sale) == 0) return 0;
         (uint256 onOrder, uint256 planned) = (sale.onOrderBps, sale.plannedGpus);
@@ -430,7 +431,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         return _issuedUsd6(sale) * due / (BPS * planned);
     }
 
-    /// @dev What was refunded was never too much: from Sold over Settled to Failed, the payee keeps less and less.
+    /// @dev Cannot underflow: from Sold to Settled to Failed, an investor's total refund only grows.
     function _refundableUsd6(ClusterId clusterId, Sale storage sale, Subscription storage subscription)
         private
         view

@@ -3,23 +3,23 @@ pragma solidity 0.8.37;
 
 import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
 
-/// @notice Whom money of an investor or lender is paid to. The rule of `ICapitalProceeds.claimCapital`.
+/// @notice Finds the recipient of an investor's or lender's money, by the rule of `ICapitalProceeds.claimCapital`.
 library Payees {
-    /// @dev The frozen amount that stands for all.
+    /// @dev The frozen amount that marks a completely frozen wallet.
     uint256 private constant FROZEN_WHOLE = type(uint64).max;
 
-    /// @notice `owner` is frozen whole in `share`.
+    /// @notice `owner` is completely frozen in `share`.
     error Payees_Frozen(address share, address owner);
 
-    /// @notice The payee that `owner` set in `share`; of a recovered wallet that of the wallet that replaced it. Refused while
-    ///         either is frozen whole.
+    /// @notice The payee that `owner` set in `share`; for a recovered wallet, the replacement's payee. Reverts while
+    ///         either wallet is completely frozen.
     function payeeOf(IClusterShare share, address owner) internal view returns (address payee) {
         address frozen;
         (payee, frozen) = find(share, owner);
         if (frozen != address(0)) revert Payees_Frozen(address(share), frozen);
     }
 
-    /// @notice As `payeeOf`, but names the wallet that is frozen whole instead of refusing it.
+    /// @notice As `payeeOf`, but names the wallet that is completely frozen instead of refusing it.
     function find(IClusterShare share, address owner) internal view returns (address payee, address frozen) {
         while (true) {
             if (share.getFrozenTokens(owner) == FROZEN_WHOLE) return (address(0), owner);

@@ -43,13 +43,14 @@ struct VehicleSystem {
 contract Vehicle is Consents, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice Part of the time of the registered GPUs in which GPUs must be available to be accepted, in 1/10,000.
+    /// @notice Availability that the registered GPUs need to be accepted, in 1/10,000.
     uint256 public constant MIN_AVAILABLE_BPS = 9500;
 
     uint256 public constant DEFAULT_TEST_EPOCHS = 168;
     uint256 public constant MAX_TEST_EPOCHS = 8760;
 
-    /// @notice How many epochs a test can be longer than the charter's. After more, GPUs could have died long ago.
+    /// @notice How many epochs a test can exceed the charter's length. A longer average could hide GPUs that died long
+    ///         ago.
     uint256 public constant MAX_EXTRA_EPOCHS = 168;
 
     uint256 private constant BPS = 10_000;
@@ -181,7 +182,7 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         if (Epochs.startOf(firstEpoch) > deliverBy) {
             revert Vehicle_TooLateToGoLive(Epochs.startOf(firstEpoch), deliverBy);
         }
-        // A made-up root would stop the meters, so that the registered one can be zero until the serial numbers are known.
+        // The root may be zero until the serial numbers are known, since a made-up one would stop the meters.
         (ClusterSpec memory spec,) = REGISTRY.specAt(id, firstEpoch);
         if (spec.gpuSetRoot == 0) revert Vehicle_NoGpuSet(firstEpoch);
 
@@ -264,7 +265,7 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
 
     /// @inheritdoc IVehicle
     function act(address target, bytes calldata data) external nonReentrant returns (bytes memory answer) {
-        // Income that waits can cure a default.
+        // Undistributed income can cure a default.
         (, bool isInDefault) = leadAgent();
         if (isInDefault) WATERFALL.distribute(clusterId);
         bytes32 callId = _spendConsents(target, data);
@@ -353,7 +354,7 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev The operator is first in line for income, so that what it is short of reaches nobody else.
+    /// @dev The operator ranks first for income, so all of this payment reaches it.
     function _payOperator(ClusterId id, uint256 limitUsd6, bytes32 document)
         private
         returns (uint256 paidUsd6)

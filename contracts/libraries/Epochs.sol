@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
-/// @notice The hours that everything measured is counted in. Epoch `e` covers the seconds
-///         [e × EPOCH_SECONDS, (e + 1) × EPOCH_SECONDS) of Unix time, for every cluster and every contract.
+/// @notice All measurements are counted in epochs of one hour. Epoch `e` covers the Unix seconds [e × EPOCH_SECONDS, (e
+///         + 1) × EPOCH_SECONDS), for every cluster and contract.
 library Epochs {
     uint256 internal constant EPOCH_SECONDS = 1 hours;
 
@@ -22,7 +22,7 @@ library Epochs {
         return (epoch + 1) * EPOCH_SECONDS;
     }
 
-    /// @notice The last epoch whose grace is over at `timestamp`. Only for timestamps after 1970-01-02.
+    /// @notice The last epoch whose grace period is over at `timestamp`. Only for timestamps after 1970-01-02.
     function lastLapsedAt(uint256 timestamp) internal pure returns (uint256 epoch) {
         return (timestamp - GRACE_SECONDS) / EPOCH_SECONDS - 1;
     }

@@ -3,9 +3,9 @@ pragma solidity 0.8.37;
 
 import {Epochs} from "./Epochs.sol";
 
-/// @notice What running a cluster costs, in exact integers.
-/// @dev All costs count 1/SCALE of 10⁻⁶ dollars. With W watts, P the PUE in 1/10,000, T the tariff in 10⁻⁶ dollars a
-///      kilowatt-hour and R the contracted rate in 10⁻⁶ dollars a GPU-hour:
+/// @notice A cluster's operating cost, in exact integers.
+/// @dev All costs count 1/SCALE of 10⁻⁶ dollars. With W watts, P the PUE in 1/10,000, T the tariff in 10⁻⁶ dollars per
+///      kilowatt-hour and R the contracted rate in 10⁻⁶ dollars per GPU-hour:
 ///
 ///      energy:     Wh / 1,000 × P / 10,000 × T             = Wh × 3,600 × P × T / SCALE
 ///      maximum:    GPUs × W × seconds / 3,600 Wh, so       = GPUs × W × seconds × P × T / SCALE
@@ -16,7 +16,7 @@ library OperatingCost {
     uint256 private constant RATE_SCALE = 1e7;
 
     /// @param gpuCount GPUs that the costs are for.
-    /// @param gpuMaxPowerWatts Most that one GPU draws.
+    /// @param gpuMaxPowerWatts The most that one GPU draws.
     /// @param pueBps Power usage effectiveness in 1/10,000.
     /// @param tariffUsd6PerKwh Price of energy.
     /// @param contractedRateUsd6PerGpuHour Other running cost.
@@ -28,14 +28,14 @@ library OperatingCost {
         uint32 contractedRateUsd6PerGpuHour;
     }
 
-    /// @notice The most that `duration` seconds can cost.
+    /// @notice The maximum cost of `duration` seconds.
     function maximum(Terms memory terms, uint256 duration) internal pure returns (uint256 scaledCost) {
         return (maximumWattSeconds(terms, duration) * terms.pueBps * terms.tariffUsd6PerKwh)
             + contracted(terms, duration);
     }
 
-    /// @notice What `epochs` whole epochs cost in which the GPUs drew `energyWh`: the lower of metered and maximum
-    ///         energy at the tariff, and the contracted rate.
+    /// @notice The cost of `epochs` whole epochs in which the GPUs drew `energyWh`: energy at the tariff, plus the
+    ///         contracted rate. Energy is capped at the hardware's maximum.
     function actual(Terms memory terms, uint256 epochs, uint256 energyWh)
         internal
         pure

@@ -4,8 +4,7 @@ pragma solidity 0.8.37;
 import {IERC1271} from "@openzeppelin/contracts/interfaces/IERC1271.sol";
 import {SignatureChecker} from "@openzeppelin/contracts/utils/cryptography/SignatureChecker.sol";
 
-/// @notice A contract account for tests: what its owner signs counts as signed by it, and it forwards its owner's
-///         calls.
+/// @notice A contract account for tests. It accepts its owner's signatures and forwards its owner's calls.
 contract ERC1271Wallet is IERC1271 {
     address public immutable OWNER;
 
@@ -21,7 +20,7 @@ contract ERC1271Wallet is IERC1271 {
         return isValid ? IERC1271.isValidSignature.selector : bytes4(0xffffffff);
     }
 
-    /// @notice Call `target` with `data` as this account; a revert is passed on. For the owner.
+    /// @notice Call `target` with `data` as this account; a revert is passed on. Caller: the owner.
     function execute(address target, bytes calldata data) external returns (bytes memory) {
         if (msg.sender != OWNER) revert ERC1271Wallet_NotTheOwner(msg.sender, OWNER);
         (bool ok, bytes memory answer) = target.call(data);

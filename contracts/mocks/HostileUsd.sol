@@ -3,40 +3,40 @@ pragma solidity 0.8.37;
 
 import {ERC20} from "@openzeppelin/contracts/token/ERC20/ERC20.sol";
 
-/// @notice What a stablecoin can do to those who rely on it. A token that is upgraded takes one up in mid-life.
+/// @notice Ways in which a stablecoin can misbehave. An upgrade can introduce one at any time.
 enum Vice {
     None,
     /// Returns nothing, and changes an allowance only from or to zero, as USDT does.
     NoReturnValue,
     /// A hundredth of every transfer does not arrive.
     Fee,
-    /// Nothing of any transfer arrives, though it leaves.
+    /// The sender is debited, but nothing arrives.
     FeeOfAll,
-    /// Whoever sends loses a hundredth more than they send.
+    /// The sender is debited an extra hundredth.
     Surcharge,
-    /// Moves nothing and says so by false alone.
+    /// Moves nothing and returns false instead of reverting.
     ReturnsFalse,
-    /// Moves, and answers with what is no boolean.
+    /// Moves the amount, but returns a value that is not a boolean.
     ReturnsTwo,
-    /// Moves nothing and says that it did.
+    /// Moves nothing and returns true.
     MovesNothing,
     RefusesApproval,
     RefusesZeroApproval,
     Paused,
     HidesBalances,
-    /// Counts by another unit from now on: 18 decimals.
+    /// Reports 18 decimals from now on.
     OtherDecimals
 }
 
-/// @notice When a call back is made.
+/// @notice When a callback is made.
 enum Moment {
     BeforeTransfer,
     AfterTransfer,
     Approval
 }
 
-/// @notice A stablecoin that does what it should not: it has one vice at a time, blacklists an account, changes
-///         balances outside transfers, and calls back into whoever moves it. Everything is open to everybody.
+/// @notice A misbehaving stablecoin for tests. It has one vice at a time, and can blacklist an account, change balances
+///         without transfers, and make callbacks. It has no access control.
 contract HostileUsd is ERC20 {
     struct Call {
         address target;
@@ -71,12 +71,12 @@ contract HostileUsd is ERC20 {
         vice = vice_;
     }
 
-    /// @notice Refuse what `account` sends, receives, approves or is approved for; the zero address ends it.
+    /// @notice Reject all transfers and approvals that involve `account`. The zero address clears the blacklist.
     function blacklist(address account) external {
         blacklisted = account;
     }
 
-    /// @notice Make the balance of `account` what it was not.
+    /// @notice Set the balance of `account`.
     function rebase(address account, uint256 balance) external {
         uint256 before = super.balanceOf(account);
         if (balance > before) _mint(account, balance - before);
@@ -87,8 +87,8 @@ contract HostileUsd is ERC20 {
         _mint(to, amount);
     }
 
-    /// @notice Call `target` with `data`, once, in the middle of the next transfer or approval: before or after what is
-    ///         done by it, as `setMoment` says. Several are called in their order.
+    /// @notice Call `target` with `data` once, during the next transfer or approval, at the moment chosen with
+    ///         `setMoment`. Several callbacks run in order.
     function callBack(address target, bytes calldata data) external {
         _calls.push(Call(target, data));
     }
@@ -97,7 +97,7 @@ contract HostileUsd is ERC20 {
         moment = moment_;
     }
 
-    /// @notice What the calls back that were made last came to.
+    /// @notice The results of the latest callbacks.
     function answers() external view returns (Answer[] memory) {
         return _answers;
     }
@@ -113,7 +113,7 @@ contract HostileUsd is ERC20 {
         return _answer(vice != Vice.ReturnsFalse);
     }
 
-    /// @notice EIP-3009's, of which no signature is asked and no nonce is kept.
+    /// @notice As in EIP-3009, but checks no signature and stores no nonce.
     function transferWithAuthorization(
         address from,
         address to,
@@ -163,7 +163,7 @@ contract HostileUsd is ERC20 {
         if (moment == Moment.AfterTransfer) _callAll();
     }
 
-    /// @dev `done`, in the words of this token.
+    /// @dev Returns `done` in the form that the current vice dictates.
     function _answer(bool done) private view returns (bool) {
         if (vice == Vice.NoReturnValue) {
             assembly ("memory-safe") {

@@ -10,11 +10,11 @@ enum WalletVice {
     AnswersGarbage,
     /// Twenty thousand bytes, of which the first word is right.
     AnswersAtLength,
-    /// Right, if the call that it was told to make meanwhile went through.
+    /// Accepts the signature if its configured callback succeeds.
     CallsBack
 }
 
-/// @notice A contract account whose every signature is good, unless it has a vice. It does what anybody tells it to.
+/// @notice A contract account that accepts every signature unless it has a vice. Anyone can control it.
 contract HostileWallet {
     bytes4 private constant VALID = 0x1626ba7e;
 
@@ -26,7 +26,7 @@ contract HostileWallet {
         vice = vice_;
     }
 
-    /// @notice What is called while it is asked.
+    /// @notice Set the call to make during a signature check.
     function callBack(address target_, bytes calldata data_) external {
         (target, data) = (target_, data_);
     }

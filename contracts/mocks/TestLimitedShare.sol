@@ -5,7 +5,7 @@ import {IHoldingRules, Refusal} from "../compliance/interfaces/IHoldingRules.sol
 import {ILimitedShare} from "../compliance/interfaces/ILimitedShare.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 
-/// @notice A share that is nothing but balances and asks the holding rules before it moves them; anyone moves anything.
+/// @notice A minimal share for tests: it keeps balances and checks the holding rules. Anyone can move any balance.
 contract TestLimitedShare is ILimitedShare {
     IHoldingRules public immutable RULES;
     ClusterId public immutable clusterId;
@@ -26,7 +26,7 @@ contract TestLimitedShare is ILimitedShare {
         else balanceOf[to] += amount;
     }
 
-    /// @notice What `move` of so much, unforced, would be refused for.
+    /// @notice Why an unforced `move` of `amount` would be rejected.
     function refusalOf(address from, address to, uint256 amount) external view returns (Refusal, uint256) {
         return RULES.refusalOf(address(this), from, to, amount, balanceOf[from], balanceOf[to]);
     }

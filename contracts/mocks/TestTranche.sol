@@ -20,7 +20,7 @@ contract TestTranche is ITranche {
         clusterId = clusterId_;
     }
 
-    /// @notice From now on `rate` falls due a second, and `atOnceUsd6` has fallen due.
+    /// @notice Make `atOnceUsd6` due now, and `rate` per second from now on.
     function accrue(uint256 atOnceUsd6, uint256 rate) external {
         baseUsd6 += (block.timestamp - since) * ratePerSecond + atOnceUsd6;
         since = block.timestamp;

@@ -9,10 +9,9 @@ import {Nonces} from "@openzeppelin/contracts/utils/Nonces.sol";
 
 /// @notice A stablecoin for local chains that behaves like USDC v2.2 (circlefin/stablecoin-evm): 6 decimals, EIP-2612,
 ///         EIP-3009 with both kinds of signature, blacklist, pause, minters with allowances.
-/// @dev Balance and blacklist flag share a slot as in v2.2, so that gas is representative of the implementation;
-///      USDC's proxy, which adds about 7,000 gas to a transaction, is left out. Reverts carry USDC's own texts and no
-///      typed errors: whoever reads a revert of USDC must read this one the same. Its master minter, pauser and
-///      blacklister are one account here, the owner.
+/// @dev Balance and blacklist flag share a slot, as in v2.2, so gas is representative. USDC's proxy, which adds about
+///      7,000 gas per transaction, is omitted. Reverts use USDC's own messages instead of typed errors, so clients
+///      handle both tokens alike. The owner is master minter, pauser and blacklister.
 contract TestUsd is IERC20Metadata, IERC20Permit, EIP712, Nonces {
     string public constant name = "USDC";
     string public constant symbol = "USDC";
@@ -190,8 +189,8 @@ contract TestUsd is IERC20Metadata, IERC20Permit, EIP712, Nonces {
         );
     }
 
-    /// @notice Like `transferWithAuthorization`, but only the payee may present it: nobody can run ahead of a
-    ///         contract that takes a payment and acts on it in one transaction.
+    /// @notice Like `transferWithAuthorization`, but only the payee can submit it. Nobody can then front-run a contract
+    ///         that takes a payment and acts on it in one transaction.
     function receiveWithAuthorization(
         address from,
         address to,

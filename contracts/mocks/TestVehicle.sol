@@ -3,13 +3,13 @@ pragma solidity 0.8.37;
 
 import {ClusterId} from "../types/ClusterId.sol";
 
-/// @notice What a Vehicle adds up.
+/// @notice The totals that a Vehicle reads from its facilities.
 interface IDebt {
     function lentUsd6() external view returns (uint256);
     function debtUsd6() external view returns (uint256);
 }
 
-/// @notice What a facility asks of a Vehicle, as anyone sets it, and a caller of whatever anyone wants called.
+/// @notice A Vehicle for tests of facilities. Anyone can set its values and make calls through it.
 contract TestVehicle {
     ClusterId public immutable clusterId;
     bool public isIssuer = true;

@@ -23,16 +23,17 @@ import {IReporterRegistry, SignedReport} from "./interfaces/IReporterRegistry.so
 contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice What a challenge that the chain cannot check costs if the figures stand, in 10⁻⁶ dollars.
+    /// @notice The bond for a challenge that cannot be checked on chain, in 10⁻⁶ dollars. It is lost if the figures are
+    ///         upheld.
     uint256 public constant CHALLENGE_BOND_USD6 = 1_000e6;
 
-    /// @notice What a signer pays for figures that were wrong by its fault, in 10⁻⁶ dollars.
+    /// @notice A signer's penalty for wrong figures that are its fault, in 10⁻⁶ dollars.
     uint256 public constant PENALTY_USD6 = 1_000e6;
 
-    /// @notice How long the arbiter has, in seconds.
+    /// @notice The arbiter's time to rule, in seconds.
     uint256 public constant ARBITRATION_SECONDS = 7 days;
 
-    /// @notice How long it has at least after figures were refuted that were challenged before, in seconds.
+    /// @notice The arbiter's minimum remaining time after challenged figures are refuted, in seconds.
     uint256 public constant REFUTED_SECONDS = 2 days;
 
     /// @notice Longest statement, in bytes.
@@ -46,7 +47,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
     IMetricsOracle public immutable ORACLE;
     IReporterRegistry public immutable REPORTERS;
 
-    /// @notice Whom the bonds of challengers go to whose figures stand.
+    /// @notice Receives the bonds of unsuccessful challengers.
     address public immutable TREASURY;
 
     mapping(ClusterId clusterId => mapping(uint32 epoch => Dispute)) private _disputes;
@@ -54,7 +55,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
         _penalised;
     mapping(address account => uint256) private _owedUsd6;
 
-    /// @param stablecoin What bonds are paid in; it must have 6 decimals.
+    /// @param stablecoin The token for bonds; it must have 6 decimals.
     constructor(
         address treasury,
         IAuthority authority_,
@@ -92,7 +93,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
         opened.bonded = true;
         ClusterFigures figures = _open(opened, root, clusterId, epoch, DisputeState.Open);
         emit Challenged(clusterId, epoch, msg.sender, root, figures, opened.deadlineAt, statement);
-        // Called last: what the stablecoin does cannot find a bond that was not paid.
+        // Transfer last. The reentrancy guard keeps the stablecoin from acting on a bond that is not yet paid.
         uint256 before = STABLECOIN.balanceOf(address(this));
         STABLECOIN.safeTransferFrom(msg.sender, address(this), CHALLENGE_BOND_USD6);
         uint256 received = Math.saturatingSub(STABLECOIN.balanceOf(address(this)), before);
@@ -187,7 +188,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
             signed.header.root == found.root && _isPostedAs(signed.figures[index], found.figures, found.late);
         if (!isDisputed) revert Disputes_OtherFigures(index, found.figures);
         bytes32 digest = ORACLE.reportDigest(signed.header, signed.figures);
-        // What is wrong with a bad one is left out: its signer is zero.
+        // The error code is not needed: an invalid signature gives the zero address.
         // slither-disable-next-line unused-return
         (address signer,,) = ECDSA.tryRecoverCalldata(digest, signed.signature);
         if (signer == address(0)) revert Disputes_BadSignature();
@@ -221,7 +222,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
 
     // ------------------------------------------------------------------ private
 
-    /// @dev While it is not settled the oracle keeps the figures, and keeps them as they are.
+    /// @dev The oracle keeps the figures unchanged until the dispute is settled.
     function _open(
         Dispute storage opened,
         bytes32 root,
@@ -238,7 +239,8 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
         opened.late = late;
     }
 
-    /// @dev Note that figures are refuted, which the caller then has to show. A challenge of them has its bond back.
+    /// @dev Marks the figures as refuted; the caller must then verify the proof. An earlier challenger gets the bond
+    ///      back.
     function _refute(bytes32 root, ClusterId clusterId, uint32 epoch)
         private
         returns (ClusterFigures figures)
@@ -251,7 +253,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
             if (state != DisputeState.Open) revert Disputes_Disputed(clusterId, epoch, state);
             if (found.root != root) revert Disputes_OtherReport(root, found.root);
             if (block.timestamp >= found.deadlineAt) revert Disputes_DeadlineOver(found.deadlineAt);
-            // Whoever keeps the proof back until the last second leaves time for a ruling all the same.
+            // The arbiter must have time to rule even if the proof is withheld until the last second.
             found.deadlineAt = uint40(Math.max(found.deadlineAt, block.timestamp + REFUTED_SECONDS));
             _releaseBond(found, found.challenger);
             (found.challenger, found.state) = (msg.sender, DisputeState.Refuted);
@@ -291,7 +293,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
     }
 
     function _posted(ClusterId clusterId, uint32 epoch) private view returns (ClusterFigures figures) {
-        // Until when they wait and that they are held is left out.
+        // Only the figures are needed, not their window or hold flag.
         // slither-disable-next-line unused-return
         (figures,,) = ORACLE.postedFigures(clusterId, epoch);
     }
@@ -309,12 +311,12 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
     }
 
     function _spec(ClusterId clusterId, uint32 epoch) private view returns (ClusterSpec memory spec) {
-        // From which epoch it acts is left out.
+        // The specification's first epoch is not needed.
         // slither-disable-next-line unused-return
         (spec,) = REGISTRY.specAt(clusterId, epoch);
     }
 
-    /// @dev What is ruled can be no more than the registered hardware can do in an hour.
+    /// @dev A ruling cannot exceed what the registered hardware can do in an hour.
     function _checkPossible(ClusterFigures counted, ClusterSpec memory spec) private pure {
         uint256 limitWh = uint256(spec.gpuCount) * spec.gpuMaxPowerWatts;
         if (counted.energyWh() > limitWh) {
@@ -343,8 +345,8 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev Energy is counted with the later of two samples, if both lie in service: so all that was drawn between two
-    ///      samples of an epoch is counted in it.
+    /// @dev Energy between two in-service samples is attributed to the later one. If both are in one epoch, all of it
+    ///      therefore counts in that epoch.
     function _checkSamples(EnergyEvidence calldata evidence, uint32 epoch) private pure {
         Sample calldata first = evidence.first;
         Sample calldata second = evidence.second;
@@ -366,8 +368,8 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev What one GPU drew between two samples, at the least; whole watt-hours, rounded down as the counted ones. A
-    ///      counter that was reset in between adds more than the difference, never less.
+    /// @dev A lower bound on one GPU's energy between two samples, rounded down to whole watt-hours like reported
+    ///      energy. If the counter was reset in between, the true energy is higher than the difference, never lower.
     function _leastWh(ClusterFigures figures, ClusterSpec memory spec, EnergyEvidence calldata evidence)
         private
         pure

@@ -16,11 +16,11 @@ import {Hold, PendingFigures, PendingQueue, PendingQueues} from "./PendingQueue.
 import {Quorum} from "./Quorum.sol";
 import {ReporterSet, members} from "./ReporterSet.sol";
 
-/// @dev What every report reads, in one slot.
+/// @dev The settings that every report reads, in one slot.
 /// @param reporterSet Where the reporters are kept; zero before the first are set.
 /// @param reporterSetId Counts the sets; 0 before the first.
-/// @param disputeWindowSeconds What later reports wait before they count.
-/// @param pendingCount Epochs of all clusters that wait in a queue. While it is zero no report looks for queues.
+/// @param disputeWindowSeconds How long new reports wait before they count.
+/// @param pendingCount Number of queued epochs across all clusters. While it is zero, reports skip the queue lookups.
 struct Settings {
     ReporterSet reporterSet;
     uint32 reporterSetId;
@@ -28,14 +28,14 @@ struct Settings {
     uint32 pendingCount;
 }
 
-/// @dev The set before the present one, whose reports count a while longer.
-/// @param validUntil Unix second from which they do not.
+/// @dev The previous reporter set, whose reports stay valid for a while.
+/// @param validUntil Unix second from which they are rejected.
 struct PreviousSet {
     ReporterSet reporterSet;
     uint40 validUntil;
 }
 
-/// @dev A struct, so that the slot's place is computed once where it is read and written.
+/// @dev A struct, so that a read and a write share one computation of the slot.
 struct Meter {
     PackedReading reading;
 }
@@ -56,10 +56,11 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     /// @notice Longest dispute window, in seconds.
     uint256 public constant MAX_DISPUTE_WINDOW_SECONDS = 1 days;
 
-    /// @notice How long reports of the previous set count after a change, in seconds: those that were being agreed on.
+    /// @notice How long the previous set's reports stay valid after a change, in seconds, so that reports in progress
+    ///         can be posted.
     uint256 public constant OVERLAP_SECONDS = Epochs.EPOCH_SECONDS;
 
-    /// @notice Most reporters in a set.
+    /// @notice Maximum number of reporters in a set.
     uint256 public constant MAX_REPORTERS = 31;
 
     /// @notice Where clusters and their epochs are registered.
@@ -76,10 +77,10 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     mapping(ClusterId clusterId => PendingQueue) private _queues;
     mapping(bytes32 root => PackedRecord) private _records;
 
-    /// @dev What the meters showed when the first epoch of a specification was counted, without that epoch.
+    /// @dev The meter reading just before the first epoch of each specification.
     mapping(ClusterId clusterId => mapping(uint32 specEpoch => PackedReading)) private _readingsBefore;
 
-    /// @dev Of each epoch the reports of which figures were queued: which one some came with must be exact.
+    /// @dev For each epoch, the roots of the reports with queued figures. A dispute must identify the exact report.
     mapping(uint32 epoch => bytes32[] roots) private _queuedRoots;
 
     constructor(IAuthority authority_, IClusterRegistry registry_)
@@ -109,11 +110,11 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         }
         if (PackedRecord.unwrap(_records[root]) != 0) revert MetricsOracle_Replayed(root);
         Quorum.check(_digest(header, figures), signatures, settings.reporterSet.members());
-        // One question about all clusters: one about each would cost a third of a report.
+        // One query for all clusters. One per cluster would cost a third of a report's gas.
         if (REGISTRY.changesAt(epoch) != 0) _keepReadings(figures, epoch);
 
-        // Lapsed in the very second in which `resolvedEpoch` passes it: energy that came later could change what
-        // somebody has already settled.
+        // Energy lapses in the same second in which `resolvedEpoch` passes its epoch. Accepting it later could change
+        // costs that are already settled.
         bool late = epoch <= Epochs.lastLapsedAt(block.timestamp);
         uint256 finalAt = block.timestamp;
         bool accepted;
@@ -123,8 +124,8 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
             (accepted, finalAt) = _queueOrCount(figures, epoch, root, late, settings);
         }
 
-        // A record of a report that changed nothing would spend its root, and with it the only bytes that honest
-        // reporters ever sign for its epoch: whoever posts it before its turn could stop a cluster's meters.
+        // Do not record a report that changed nothing. That would spend its root, and honest reporters sign no other
+        // for the epoch, so posting a report too early could stop a cluster's meters.
         if (!accepted) return;
         _records[root] =
             PackedRecord.wrap(uint256(epoch) << 112 | uint256(setId) << 80 | block.timestamp << 40 | finalAt);
@@ -254,7 +255,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         uint32 lastFinal = _meters[clusterId].reading.epoch();
         if (resolved < lastFinal) resolved = lastFinal;
 
-        // Energy that came in time and waits will count, however late its window ends.
+        // Queued energy that was posted in time will count, however late its window ends.
         uint32 firstTimely = _queues[clusterId].firstTimely;
         if (firstTimely != 0 && resolved >= firstTimely) resolved = firstTimely - 1;
 
@@ -307,7 +308,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         bytes32 sampleRoot,
         bytes32[] calldata proof
     ) public view returns (bool) {
-        // No report is of epoch 0, which an empty record shows.
+        // An empty record has epoch 0, and no report does.
         if (epoch == 0 || _record(root).epoch != epoch) return false;
         bytes32 leaf =
             keccak256(bytes.concat(keccak256(abi.encode(figures.clusterId(), epoch, figures, sampleRoot))));
@@ -379,8 +380,9 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         return previous.reporterSet;
     }
 
-    /// @dev Costs are priced apart on both sides of a specification's first epoch, so what the meters show between them
-    ///      is kept, of each cluster in a report whose next epoch that is. Of others it is when their turn comes.
+    /// @dev The Waterfall prices energy differently before and after a change of specification, so the reading at the
+    ///      change is stored. This handles the report's clusters for which `epoch` is next. The others are handled when
+    ///      they reach it.
     function _keepReadings(ClusterFigures[] calldata figures, uint32 epoch) private {
         for (uint256 i; i < figures.length; ++i) {
             ClusterId clusterId = _at(figures, i).clusterId();
@@ -394,9 +396,9 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         }
     }
 
-    /// @dev Count the figures of every cluster whose turn it is, at once. Only while nothing waits in a queue.
-    ///      The busiest loop there is: it checks figures itself instead of by `_checkFigures`, and finds the expected
-    ///      epoch itself instead of by `_epochAfter`; either call would cost a hundredth of a report.
+    /// @dev Immediately counts the figures of every cluster for which `epoch` is next. Used only while all queues are
+    ///      empty. This is the hottest loop, so `_checkFigures` and `_epochAfter` are inlined; each call would cost 1 %
+    ///      of a report's gas.
     function _count(ClusterFigures[] calldata figures, uint32 epoch, bool late)
         private
         returns (bool accepted)
@@ -412,7 +414,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
             Meter storage meter = _meters[clusterId];
             PackedReading counters = meter.reading;
             uint32 expected;
-            // Final epochs are of the past, so there is one after them.
+            // Final epochs are in the past, so adding 1 cannot overflow.
             unchecked {
                 expected = counters.epoch() + 1;
             }
@@ -429,9 +431,10 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         }
     }
 
-    /// @dev As `_count`, but figures wait if there is a window, or if earlier ones of their cluster wait.
-    /// @return accepted Whether it was any cluster's turn.
-    /// @return lastFinalAt When the last of the accepted may be counted.
+    /// @dev Like `_count`, but queues the figures if there is a dispute window or the cluster already has queued
+    ///      figures.
+    /// @return accepted Whether `epoch` was next for any cluster.
+    /// @return lastFinalAt When the last accepted figures can be counted.
     function _queueOrCount(
         ClusterFigures[] calldata figures,
         uint32 epoch,
@@ -456,7 +459,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         accepted = lastFinalAt != 0;
     }
 
-    /// @dev One cluster's part of it.
+    /// @dev Queues or counts one cluster's figures.
     /// @return waits Whether the figures were queued.
     /// @return finalAt When they may be counted; 0 if they were skipped.
     function _queueOrCount(
@@ -508,19 +511,19 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         return figures.withoutEnergy();
     }
 
-    /// @dev The epoch after `epoch`, or the cluster's first one if that is zero; 0 if it is not measured. The registry
-    ///      is asked for a first epoch only: asking it whether a cluster has retired would cost a third of a report.
+    /// @dev The epoch after `epoch`, or the cluster's first if `epoch` is zero; 0 if the cluster is not measured. The
+    ///      registry is queried only for the first epoch: checking for retirement would cost a third of a report's gas.
     function _epochAfter(ClusterId clusterId, uint32 epoch) private view returns (uint32) {
         return epoch == 0 ? _firstEpoch(clusterId) : epoch + 1;
     }
 
     function _firstEpoch(ClusterId clusterId) private view returns (uint32 firstEpoch) {
-        // The last epoch is left to the views: see the README on retirement.
+        // Only the views use the last epoch; see the README on retirement.
         // slither-disable-next-line unused-return
         (firstEpoch,) = REGISTRY.epochRange(clusterId);
     }
 
-    /// @dev `figures[i]` for an `i` below their number, without checking that again.
+    /// @dev `figures[i]` without a bounds check.
     function _at(ClusterFigures[] calldata figures, uint256 i)
         private
         pure
@@ -537,7 +540,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         for (uint256 i; i < figures.length; ++i) {
             ClusterFigures measured = _at(figures, i);
             if (!measured.isCoherent()) revert MetricsOracle_Incoherent(i, measured);
-            // Coherent figures are zero above their cluster.
+            // Coherent figures have no bits set above the cluster id.
             uint256 id = ClusterFigures.unwrap(measured) >> 160;
             if (id <= previous) revert MetricsOracle_NotAscending(i, measured.clusterId());
             previous = id;

@@ -4,15 +4,15 @@ pragma solidity 0.8.37;
 import {ClusterFigures} from "../types/ClusterFigures.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 
-/// @dev A cluster's Posted epochs, in order: those after its last Final epoch, up to `lastEpoch`. It is empty if
-///      `lastEpoch` is not above the last Final epoch; then the rest of the slot is of the past.
+/// @dev A cluster's Posted epochs in order, from after its last Final epoch up to `lastEpoch`. The queue is empty if
+///      `lastEpoch` is not above the last Final epoch; the other fields of the slot are then stale.
 /// @param lastEpoch The last epoch that was queued.
-/// @param lastFinalAt When that one may be counted; a later one never may sooner.
-/// @param firstTimely The first queued epoch that was posted within its grace; 0 if there is none.
+/// @param lastFinalAt When that epoch can be counted. Later epochs are never counted sooner.
+/// @param firstTimely The first queued epoch that was posted within its grace period; 0 if there is none.
 /// @param lastTimely The last such epoch, if there is one.
 /// @param heldCount How many of the queued epochs are held.
 /// @param posted The queued figures by epoch.
-/// @param held Which of them are held by a dispute, whatever their window says.
+/// @param held The epochs that a dispute holds, even past their window.
 struct PendingQueue {
     uint32 lastEpoch;
     uint40 lastFinalAt;
@@ -33,8 +33,8 @@ enum Hold {
 /// @dev One Posted epoch of one cluster. One slot.
 /// @param values The figures without their cluster.
 /// @param finalAt Unix second from which they may be counted.
-/// @param nextTimely The next queued epoch that was posted within its grace; 0 if there is none.
-/// @param rootIndex Which of the roots of reports of the epoch that were queued is that of theirs.
+/// @param nextTimely The next queued epoch that was posted within its grace period; 0 if there is none.
+/// @param rootIndex Index of their report's root among the queued roots of the epoch.
 struct PendingFigures {
     uint160 values;
     uint40 finalAt;
@@ -43,13 +43,12 @@ struct PendingFigures {
 }
 
 /// @notice Figures that wait for the end of their dispute window, first in, first out.
-/// @dev Epochs posted within their grace are chained: which is the first of them decides what energy is resolved,
-///      and must be known without a search through the late ones before it.
+/// @dev Epochs posted within their grace period form a linked list. Its head determines which energy is resolved, and
+///      must be found without scanning the late epochs before it.
 library PendingQueues {
     using PendingQueues for PendingFigures;
 
-    /// @notice Append the figures of the epoch after the last, to be counted at `earliest` or, if that is later,
-    ///         when those before them are.
+    /// @notice Append the next epoch's figures. They can be counted at `earliest`, but not before the preceding ones.
     function push(
         PendingQueue storage queue,
         ClusterFigures measured,
@@ -89,14 +88,14 @@ library PendingQueues {
     }
 
     /// @notice Keep a queued epoch from being counted.
-    /// @return late Whether it was posted after its grace: those posted within it are chained.
+    /// @return late Whether it was posted after its grace period, and so is not in the linked list.
     function hold(PendingQueue storage queue, uint32 epoch) internal returns (bool late) {
         late = queue.posted[epoch].nextTimely == 0 && queue.lastTimely != epoch;
         queue.held[epoch] = late ? Hold.Late : Hold.Timely;
         ++queue.heldCount;
     }
 
-    /// @notice Let a held epoch go, with these figures in the place of what was posted.
+    /// @notice Release a held epoch, replacing the posted figures with `settled`.
     function settle(PendingQueue storage queue, uint32 epoch, ClusterFigures settled)
         internal
         returns (ClusterFigures counted)

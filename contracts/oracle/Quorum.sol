@@ -8,13 +8,14 @@ import {IMetricsOracle} from "./interfaces/IMetricsOracle.sol";
 library Quorum {
     uint256 internal constant SIGNATURE_BYTES = 65;
 
-    /// @notice Signatures that are needed of `count` members: the fewest that are more than two thirds.
+    /// @notice The quorum of `count` members: the smallest number above two thirds.
     function size(uint256 count) internal pure returns (uint256) {
         return 2 * count / 3 + 1;
     }
 
-    /// @notice Reverts unless `signatures` are good ones over `digest`, by a quorum of distinct `members`.
-    /// @dev One bad signature refuses all, by its number: a transmitter that collects them should know whose it is.
+    /// @notice Reverts unless `signatures` are valid signatures of `digest` by a quorum of distinct `members`.
+    /// @dev One invalid signature rejects the report. The error has its index, so the transmitter can identify the
+    ///      reporter.
     function check(bytes32 digest, bytes calldata signatures, address[] memory members) internal pure {
         if (signatures.length % SIGNATURE_BYTES != 0) {
             revert IMetricsOracle.MetricsOracle_SignaturesMalformed(signatures.length);
@@ -36,7 +37,7 @@ library Quorum {
                 s := calldataload(add(at, 0x20))
                 v := byte(0, calldataload(add(at, 0x40)))
             }
-            // What is wrong with a bad one is left out: its signer is zero, which is no member.
+            // The error code is not needed: an invalid signature gives the zero address, which is not a member.
             // slither-disable-next-line unused-return
             (address signer,,) = ECDSA.tryRecover(digest, v, r, s);
             index = indexOf(members, signer, index);
@@ -46,8 +47,8 @@ library Quorum {
         }
     }
 
-    /// @notice Where `account` is among `members`; their number if it is not there.
-    /// @dev The search begins behind `previous` and goes round: signatures in the members' order are found at once.
+    /// @notice The index of `account` in `members`; `members.length` if it is absent.
+    /// @dev The search starts after `previous` and wraps around, so signatures in the members' order are found at once.
     function indexOf(address[] memory members, address account, uint256 previous)
         internal
         pure

@@ -19,16 +19,16 @@ import {IReporterRegistry, Reporter, SignedReport} from "./interfaces/IReporterR
 contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice Least bond of an operator in a set, in 10⁻⁶ dollars.
+    /// @notice Minimum bond of an operator in a set, in 10⁻⁶ dollars.
     uint256 public constant MINIMUM_BOND_USD6 = 10_000e6;
 
-    /// @notice How long a change of the set or of a key is public before it acts, in seconds.
+    /// @notice Notice period of a change of the set or of a key, in seconds.
     uint256 public constant CHANGE_DELAY_SECONDS = 1 days;
 
     /// @notice How long a bond can still be lost after its operator left, in seconds.
     uint256 public constant EXIT_SECONDS = 14 days;
 
-    /// @notice Most operators in a set.
+    /// @notice Maximum number of operators in a set.
     uint256 public constant MAX_OPERATORS = 31;
 
     uint8 private constant STABLECOIN_DECIMALS = 6;
@@ -38,7 +38,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
     IERC20 public immutable STABLECOIN;
     IMetricsOracle public immutable ORACLE;
 
-    /// @notice Whom the part of a forfeited bond goes to that does not reward who proved the fault.
+    /// @notice Receives the part of a forfeited bond that does not go to the challenger.
     address public immutable TREASURY;
 
     mapping(address operator => Reporter) private _reporters;
@@ -48,7 +48,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
     address[] private _scheduled;
     uint40 private _scheduledFor;
 
-    /// @param stablecoin What bonds are paid in; it must have 6 decimals.
+    /// @param stablecoin The token for bonds; it must have 6 decimals.
     constructor(address treasury, IAuthority authority_, IMetricsOracle oracle, IERC20Metadata stablecoin)
         Authorised(authority_)
         EIP712("Rackstream ReporterRegistry", "1")
@@ -119,7 +119,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
             revert ReporterRegistry_NotExited(msg.sender, exitAt);
         }
         amountUsd6 = entry.bondUsd6;
-        // Its keys stay its own: whoever comes next must not take over a name.
+        // Its keys stay assigned to it, so no other operator can take over its identity.
         delete _reporters[msg.sender];
         emit BondWithdrawn(msg.sender, amountUsd6);
         STABLECOIN.safeTransfer(msg.sender, amountUsd6);
@@ -139,7 +139,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
                 if (operators_[j] == operators_[i]) revert ReporterRegistry_Duplicate(operators_[i]);
             }
         }
-        // Nobody relies on a set before the first.
+        // The first set needs no notice: nobody relies on an earlier one.
         uint256 delay = _operators.length == 0 ? 0 : CHANGE_DELAY_SECONDS;
         uint40 dueAt = uint40(block.timestamp + delay);
         (_scheduled, _scheduledFor) = (operators_, dueAt);
@@ -157,7 +157,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
     /// @inheritdoc IReporterRegistry
     function activate() external {
         bool isDue = _scheduledFor != 0 && block.timestamp >= _scheduledFor;
-        // A set that cannot act must not keep back the keys of the present one.
+        // A scheduled set that cannot be activated must not block key rotations in the current set.
         address unfit = isDue ? _firstUnfit(_scheduled) : address(0);
         if (unfit != address(0)) isDue = false;
         address[] memory members = isDue ? _scheduled : _operators;
@@ -267,7 +267,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         if (entry.signer == address(0)) revert ReporterRegistry_NotRegistered(operator);
     }
 
-    /// @dev Make `signer` the caller's for ever, if it shows that it holds the key.
+    /// @dev Permanently assigns `signer` to the caller, given a proof of possession.
     function _takeKey(address signer, bytes calldata possession) private {
         address owner = _operatorOf[signer];
         if (owner != address(0) && owner != msg.sender) {
@@ -280,7 +280,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         _operatorOf[signer] = msg.sender;
     }
 
-    /// @dev The stablecoin is called last: what it does cannot find a bond that it has not paid.
+    /// @dev Transfers last. The reentrancy guard keeps the stablecoin from withdrawing a bond that is not yet paid.
     function _takeBond(Reporter storage entry, uint256 amountUsd6) private {
         uint256 total = entry.bondUsd6 + amountUsd6;
         if (total > type(uint64).max) {
@@ -303,7 +303,8 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         return true;
     }
 
-    /// @dev Move up to `limit` of the bond behind a key to who is owed it: half, rounded down, is the reward.
+    /// @dev Forfeits up to `limit` of the bond behind `signer`. The challenger is owed half, rounded down, and the
+    ///      treasury the rest.
     function _forfeit(address signer, uint256 limit, address challenger)
         private
         returns (address operator, uint256 forfeited, uint256 reward)
@@ -313,7 +314,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         Reporter storage entry = _reporters[operator];
         forfeited = Math.min(entry.bondUsd6, limit);
         if (forfeited == 0) revert ReporterRegistry_NoBond(operator);
-        // No more than the bond, which is of 64 bits.
+        // The cast is safe: the amount is at most the 64-bit bond.
         entry.bondUsd6 -= uint64(forfeited);
         reward = forfeited / 2;
         _owedUsd6[challenger] += reward;
@@ -328,7 +329,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         }
     }
 
-    /// @dev The first who is not registered, is leaving or has too small a bond; zero if there is none.
+    /// @dev The first operator that is unregistered, exiting or under-bonded; zero if there is none.
     function _firstUnfit(address[] storage list) private view returns (address) {
         for (uint256 i; i < list.length; ++i) {
             Reporter storage entry = _reporters[list[i]];
@@ -355,7 +356,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
         return figures[index].clusterId();
     }
 
-    /// @dev Who signed both; reverts unless they are two reports by one key.
+    /// @dev The signer of both reports. Reverts unless they are different reports signed by the same key.
     function _signerOfBoth(SignedReport calldata first, SignedReport calldata second)
         private
         view
@@ -372,7 +373,7 @@ contract ReporterRegistry is IReporterRegistry, Authorised, EIP712, ReentrancyGu
     }
 
     function _recover(bytes32 digest, bytes calldata signature) private pure returns (address signer) {
-        // What is wrong with a bad one is left out: its signer is zero.
+        // The error code is not needed: an invalid signature gives the zero address.
         // slither-disable-next-line unused-return
         (signer,,) = ECDSA.tryRecoverCalldata(digest, signature);
     }

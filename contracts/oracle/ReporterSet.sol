@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
-/// @notice A list of reporters that never changes, kept as the code of this account: a report reads all of them for
-///         little more than one cold slot, whereas a slot each would cost 2,100 gas a signature.
-/// @dev The code is `abi.encode(address[])`. It begins with a zero byte, the STOP instruction: whoever calls the
-///      account makes nothing happen.
+/// @notice An immutable list of reporters, stored as this account's code. A report reads the whole list for little more
+///         than one cold slot. One slot per reporter would cost 2,100 gas per signature.
+/// @dev The code is `abi.encode(address[])`. Its first byte is zero, the STOP instruction, so calling the account does
+///      nothing.
 contract ReporterSet {
     constructor(address[] memory reporters) {
         bytes memory list = abi.encode(reporters);
@@ -20,7 +20,7 @@ function members(ReporterSet set) view returns (address[] memory list) {
     uint256 size = address(set).code.length;
     if (size == 0) return list;
     assembly ("memory-safe") {
-        // Behind the list's offset (0x20) lie its length and its elements, as an array lies in memory.
+        // After the offset word (0x20) come the length and the elements, which is the layout of a memory array.
         list := mload(0x40)
         extcodecopy(set, list, 0x20, sub(size, 0x20))
         mstore(0x40, add(list, sub(size, 0x20)))

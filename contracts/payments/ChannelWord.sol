@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
-/// @notice What one key of a payer may spend at one gateway, has spent, and has locked for it, in one word.
+/// @notice One channel's spending limit, collected total and lock, in one word. A channel is a payer, a key and a
+///         gateway.
 /// @dev From the highest bit down:
 ///
 ///      | bits    | field       | unit                                                    |
@@ -13,10 +14,10 @@ pragma solidity 0.8.37;
 ///      | 111-56  | locked      | 10⁻⁶ dollars that only this gateway can collect         |
 ///      | 55-0    | collected   | 10⁻⁶ dollars, all that was ever collected               |
 ///
-///      56 bits are 7.2 × 10¹⁰ dollars. In the channel of a payer's own signature, limit and expiry are unused.
+///      56 bits hold 7.2 × 10¹⁰ dollars. Limit and expiry are unused if the key is the payer itself.
 type ChannelWord is uint256;
 
-/// @dev So that a reference to the slot can be kept, and its place is reckoned once.
+/// @dev A struct, so that callers can keep a storage reference and compute the slot once.
 struct ChannelSlot {
     ChannelWord word;
 }
@@ -41,7 +42,7 @@ library ChannelWordLib {
         return uint40(ChannelWord.unwrap(word) >> 112);
     }
 
-    /// @notice Whether anything is locked, or is not locked any more and was not released.
+    /// @notice Whether the channel has a lock, including an expired one that was not released.
     function hasLock(ChannelWord word) internal pure returns (bool) {
         return lockedUsd6(word) != 0;
     }
@@ -54,7 +55,7 @@ library ChannelWordLib {
         return uint40(ChannelWord.unwrap(word) >> 208);
     }
 
-    /// @dev The amounts must fit 56 bits, the second 40.
+    /// @dev The amounts must fit 56 bits, the timestamp 40.
     function withFunds(ChannelWord word, uint256 collectedUsd6_, uint256 lockedUsd6_, uint256 lockedUntil_)
         internal
         pure
@@ -65,21 +66,21 @@ library ChannelWordLib {
         );
     }
 
-    /// @dev What is collected must still fit 56 bits; it is lowest.
+    /// @dev The collected total is the lowest field, and must still fit 56 bits.
     function plusCollected(ChannelWord word, uint256 amountUsd6) internal pure returns (ChannelWord) {
         unchecked {
             return ChannelWord.wrap(ChannelWord.unwrap(word) + amountUsd6);
         }
     }
 
-    /// @notice With so much of the lock used up; when nothing is left of it, neither is its end.
+    /// @notice Reduce the lock by `amountUsd6`. If that uses it up, its end time is cleared too.
     function minusLocked(ChannelWord word, uint256 amountUsd6) internal pure returns (ChannelWord) {
         uint256 locked = lockedUsd6(word);
         if (amountUsd6 >= locked) return withFunds(word, collectedUsd6(word), 0, 0);
         return withFunds(word, collectedUsd6(word), locked - amountUsd6, lockedUntil(word));
     }
 
-    /// @dev The limit must fit 56 bits, the second 40.
+    /// @dev The limit must fit 56 bits, the timestamp 40.
     function withTerms(ChannelWord word, uint256 limitUsd6_, uint256 expiresAt_)
         internal
         pure

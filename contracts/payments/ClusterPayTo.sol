@@ -5,10 +5,9 @@ import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
 import {SafeERC20} from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
 import {IX402Settler} from "./interfaces/IX402Settler.sol";
 
-/// @notice Where payments for one cluster arrive that were made for one gateway. What is here goes one way: to the settler
-///         that made it.
-/// @dev Without arguments, so that its address follows from the settler's, the cluster's and the gateway's alone. It may
-///      hold money before it is there.
+/// @notice Receives the payments for one cluster at one gateway. Its funds can go only to the settler that deployed it.
+/// @dev The constructor has no arguments, so the address depends only on settler, cluster and gateway. The address can
+///      receive money before the contract is deployed.
 contract ClusterPayTo {
     using SafeERC20 for IERC20;
 
@@ -22,7 +21,7 @@ contract ClusterPayTo {
         STABLECOIN = SETTLER.STABLECOIN();
     }
 
-    /// @notice Send the settler `amountUsd6` of the stablecoin. For the settler.
+    /// @notice Send the settler `amountUsd6` of the stablecoin. Caller: the settler.
     function sweep(uint256 amountUsd6) external {
         if (msg.sender != address(SETTLER)) {
             revert ClusterPayTo_NotTheSettler(msg.sender, address(SETTLER));

@@ -25,15 +25,15 @@ contract InferencePayments is PaymentChannels {
     using SafeERC20 for IERC20;
     using VoucherBatch for Voucher;
 
-    /// @notice Most that the platform may keep, in 1/10,000 of what is collected.
+    /// @notice Highest platform fee, in 1/10,000 of the collected amount.
     uint256 public constant MAX_FEE_BPS = 500;
 
-    /// @notice How long a change of the platform's fee is public before it acts, in seconds.
+    /// @notice Notice period of a change of the platform fee, in seconds.
     uint256 public constant FEE_NOTICE_SECONDS = 7 days;
 
     uint256 private constant BPS = 10_000;
 
-    /// @dev A batch as it goes: what each work brings, and where in memory the event's next entry goes.
+    /// @dev A batch in progress: the amount for each work, and the memory address of the event's next entry.
     struct Batch {
         uint256[] amountsUsd6;
         uint256 nextEntry;
@@ -51,7 +51,7 @@ contract InferencePayments is PaymentChannels {
     IRevenueSink public immutable SINK;
     IModelRegistry public immutable MODELS;
 
-    /// @notice Whom the platform's fee goes to.
+    /// @notice Receives the platform fee.
     address public immutable TREASURY;
 
     Platform private _platform;
@@ -60,8 +60,8 @@ contract InferencePayments is PaymentChannels {
     /// @inheritdoc IInferencePayments
     mapping(address payTo => uint256) public royaltyOwedUsd6;
 
-    /// @param stablecoin What is paid in; it must have 6 decimals.
-    /// @param sink The Waterfall. It takes from its caller alone and cannot be changed, so it is approved once for all.
+    /// @param stablecoin The payment token; it must have 6 decimals.
+    /// @param sink The Waterfall. It is immutable and pulls only from its caller, so it gets one unlimited approval.
     constructor(
         address treasury,
         IAuthority authority_,
@@ -89,7 +89,7 @@ contract InferencePayments is PaymentChannels {
         uint256[] memory amountsUsd6 = batch.amountsUsd6 = new uint256[](works.length);
         uint256[] memory entries;
         uint256 most = VoucherBatch.mostIn(vouchers.length);
-        // Room that is not filled is cut off, so it need not be cleared.
+        // The array is truncated to the written entries later, so it need not be zeroed.
         assembly ("memory-safe") {
             entries := mload(0x40)
             mstore(0x40, add(entries, shl(5, add(most, 1))))
@@ -108,7 +108,7 @@ contract InferencePayments is PaymentChannels {
         _allocate(works, amountsUsd6, receiptsRoot);
     }
 
-    /// @dev Nobody can name one work twice, and those of one cluster are side by side.
+    /// @dev Strict order rules out duplicates and keeps each cluster's works adjacent.
     function _checkAscending(Work[] calldata works) private pure {
         uint256 previousCluster = 0;
         bytes32 previousModel = 0;
@@ -124,7 +124,7 @@ contract InferencePayments is PaymentChannels {
         }
     }
 
-    /// @dev One voucher after the other: `_collectOne` does any of them, `_collectPlain` the plain ones in fewer steps.
+    /// @dev Collects the vouchers in order. `_collectOne` handles every kind; `_collectPlain` is a fast path.
     function _collectAll(uint256 next, uint256 end, Batch memory batch) private {
         mapping(address payer => mapping(address key => ChannelSlot)) storage channels = _channels[msg.sender];
         DigestMemory memory_ = VoucherBatch.prepare(_domainSeparatorV4(), msg.sender);
@@ -143,9 +143,9 @@ contract InferencePayments is PaymentChannels {
         }
     }
 
-    /// @dev What `_collectOne` would do with a voucher that is plain: signed by a session key, whole to one work, within
-    ///      the key's terms, nothing locked, and the payer has it without what it is to withdraw. Whatever is not plain is
-    ///      left as it is.
+    /// @dev Equivalent to `_collectOne` for a plain voucher: it is signed by a session key, goes entirely to one work,
+    ///      is within the key's terms, has no lock, and is covered by the balance less any requested withdrawal.
+    ///      Changes nothing for other vouchers.
     /// @return done Whether it was plain, and was collected.
     function _collectPlain(
         mapping(address payer => mapping(address key => ChannelSlot)) storage channels,
@@ -155,8 +155,8 @@ contract InferencePayments is PaymentChannels {
         address key,
         Batch memory batch
     ) private returns (bool done) {
-        // Both slots are where Solidity would find them; in both words the amount that changes is the lowest. The place of
-        // the work is the last of PLAIN_BYTES.
+        // Both slots follow Solidity's storage layout. In both words, the amount that changes is the lowest field. The
+        // work's index is the last of the PLAIN_BYTES.
         assembly ("memory-safe") {
             let payer := mload(add(memory_, 0x20))
             let due := mload(add(memory_, 0x60))
@@ -166,14 +166,14 @@ contract InferencePayments is PaymentChannels {
             mstore(0, key)
             let slot := keccak256(0, 0x40)
             let word := sload(slot)
-            // Out of time, locked, over the limit: none of them.
+            // Not expired, not locked and not over the limit.
             if iszero(
                 or(
                     or(iszero(lt(timestamp(), shr(208, word))), shr(200, shl(144, word))),
                     gt(due, and(shr(152, word), 0xffffffffffffff))
                 )
             ) {
-                // A replay wraps around: that is more than anybody has. A request is never more than the balance.
+                // A replay wraps around to more than any balance. A withdrawal request never exceeds the balance.
                 due := sub(due, and(word, 0xffffffffffffff))
                 mstore(0, payer)
                 mstore(0x20, _accounts.slot)
@@ -201,8 +201,8 @@ contract InferencePayments is PaymentChannels {
         }
     }
 
-    /// @dev A replay is not worth a word: it is how a batch is tried again. No amount reaches 57 bits, and no more is taken
-    ///      of anything than is there.
+    /// @dev Replays are skipped silently, because retrying a batch replays its vouchers. All amounts fit 56 bits, and
+    ///      no subtraction can underflow.
     function _collectOne(ChannelSlot storage slot, Voucher memory voucher, Batch memory batch) private {
         ChannelWord word = slot.word;
         if (voucher.cumulativeUsd6 <= word.collectedUsd6()) return;
@@ -239,12 +239,12 @@ contract InferencePayments is PaymentChannels {
         batch.nextEntry = entry + 32;
     }
 
-    /// @dev What of a voucher is newly due, as far as its key may spend it. The payer itself has no terms.
+    /// @dev The voucher's uncollected amount, capped by its key's terms. The payer's own key has no terms.
     function _withinTerms(Voucher memory voucher, ChannelWord word) private returns (uint256) {
         (uint256 cumulative, uint256 collected) = (voucher.cumulativeUsd6, word.collectedUsd6());
         (uint256 limit, uint256 expiresAt) = _terms(voucher.payer, voucher.key, word);
         if (block.timestamp >= expiresAt) {
-            // Whoever was let sign has a limit, if only what was collected before it was revoked.
+            // An authorised key has a non-zero limit. After revocation, the limit still includes the amount collected.
             _tell(voucher, limit == 0 ? Shortfall.Unauthorised : Shortfall.Expired, cumulative - collected);
             return 0;
         }
@@ -257,13 +257,13 @@ contract InferencePayments is PaymentChannels {
         return limit - collected;
     }
 
-    /// @dev The channel's lock; what is over goes back to the balance before anything is taken.
+    /// @dev The channel's active lock. An expired lock is first released to the balance.
     function _usableLock(Voucher memory voucher, ChannelWord word) private returns (ChannelWord, uint256) {
         if (_isLocked(word)) return (word, word.lockedUsd6());
         return (_release(voucher.payer, voucher.key, msg.sender, word), 0);
     }
 
-    /// @dev What is missing counts only as far as the voucher's parts ask for it.
+    /// @dev Reports a shortfall only up to the amount that the voucher's parts allocate.
     function _afford(Voucher memory voucher, uint256 due, uint256 affordable) private returns (uint256) {
         uint256 asked = voucher.allocated(due);
         if (asked > affordable) _tell(voucher, Shortfall.InsufficientBalance, asked - affordable);
@@ -274,8 +274,8 @@ contract InferencePayments is PaymentChannels {
         emit VoucherShort(msg.sender, voucher.payer, voucher.key, reason, voucher.cumulativeUsd6, shortUsd6);
     }
 
-    /// @dev The platform's part is rounded down for each cluster, a royalty for each work; the cluster gets the rest of all
-    ///      its works at once.
+    /// @dev The platform fee is rounded down per cluster, royalties per work. Each cluster gets the rest of all its
+    ///      works in one payment.
     function _allocate(Work[] calldata works, uint256[] memory amountsUsd6, bytes32 receiptsRoot) private {
         uint256 feeBps = _feeBps();
         uint256 feesUsd6 = 0;
@@ -304,7 +304,7 @@ contract InferencePayments is PaymentChannels {
         }
     }
 
-    /// @dev Of all that was paid for the work, before the fee. A model that nobody has registered stops the batch.
+    /// @dev The royalty is computed on the gross amount, before the fee. An unregistered model reverts the batch.
     function _royaltyDown(Work calldata work, bytes32 receiptsRoot, uint256 amountUsd6)
         private
         returns (uint256 royaltyUsd6)
@@ -326,13 +326,13 @@ contract InferencePayments is PaymentChannels {
         emit IncomeAllocated(clusterId, msg.sender, receiptsRoot, amountUsd6, feeUsd6);
     }
 
-    /// @dev A cluster that cannot take its income now does not stop the others: it is owed. One that never could stops
-    ///      the batch, which must have meant another.
+    /// @dev If the Waterfall rejects a cluster's income, it stays owed and the other clusters are still paid. A cluster
+    ///      that was never Live reverts the batch, since its id must be a mistake.
     function _passOn(ClusterId clusterId, bytes32 receiptsRoot, uint256 amountUsd6) private {
         try SINK.receiveIncome(clusterId, amountUsd6, IncomeKind.Inference, receiptsRoot) returns (
             uint256
         ) {
-        // What arrived is measured and told there.
+        // The Waterfall measures and logs the amount received.
         }
         catch (bytes memory reason) {
             (uint256 firstEpoch,) = REGISTRY.epochRange(clusterId);
@@ -386,7 +386,7 @@ contract InferencePayments is PaymentChannels {
         if (amountUsd6 == 0) revert InferencePayments_NothingOwed(clusterId, receiptsRoot);
         delete _owedUsd6[clusterId][receiptsRoot];
         emit IncomeForwarded(clusterId, receiptsRoot, amountUsd6);
-        // What arrived is measured and told there.
+        // The Waterfall measures and logs the amount received.
         // slither-disable-next-line unused-return
         SINK.receiveIncome(clusterId, amountUsd6, IncomeKind.Inference, receiptsRoot);
     }

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
-/// @notice What a payer has with InferencePayments, in one word: a collected voucher writes it once.
+/// @notice A payer's account in one word, so that collecting a voucher writes it once.
 /// @dev From the highest bit down:
 ///
 ///      | bits    | field          | unit                                             |
 ///      |---------|----------------|--------------------------------------------------|
-///      | 255-168 | nonce          | acts of the payer on its session keys            |
+///      | 255-168 | nonce          | number of changes to its session keys            |
 ///      | 167-128 | withdrawableAt | Unix second; 0 if no withdrawal is requested     |
 ///      | 127-64  | requested      | 10⁻⁶ dollars to be withdrawn, never over balance |
 ///      | 63-0    | balance        | 10⁻⁶ dollars, the requested included, not locked |
 type PayerWord is uint256;
 
-/// @dev So that a reference to the slot can be kept, and its place is reckoned once.
+/// @dev A struct, so that callers can keep a storage reference and compute the slot once.
 struct PayerSlot {
     PayerWord word;
 }
@@ -45,9 +45,10 @@ library PayerWordLib {
         return PayerWord.wrap(PayerWord.unwrap(word) >> 64 << 64 | balanceUsd6_);
     }
 
-    /// @notice With so much spent or locked, and no more requested than stays free: a request that outlived its money would
-    ///         cover what comes in later, or what comes back from a lock at the very second it is due.
-    /// @dev `amountUsd6` must be in the balance, which is lowest: nothing is borrowed from what stands above it.
+    /// @notice Deduct a spent or locked amount, and cap the withdrawal request at the remaining balance. Otherwise an
+    ///         old request would cover later deposits, or money that leaves a lock just as the request falls due.
+    /// @dev `amountUsd6` must not exceed the balance, the lowest field, or the subtraction would borrow from the fields
+    ///      above.
     function minus(PayerWord word, uint256 amountUsd6) internal pure returns (PayerWord left) {
         unchecked {
             left = PayerWord.wrap(PayerWord.unwrap(word) - amountUsd6);
@@ -56,7 +57,7 @@ library PayerWordLib {
         if (requestedUsd6(left) > free) return withRequest(left, free, free == 0 ? 0 : withdrawableAt(left));
     }
 
-    /// @dev The amount must fit 64 bits, the second 40.
+    /// @dev The amount must fit 64 bits, the timestamp 40.
     function withRequest(PayerWord word, uint256 requestedUsd6_, uint256 withdrawableAt_)
         internal
         pure
@@ -67,7 +68,7 @@ library PayerWordLib {
         );
     }
 
-    /// @dev 88 bits of acts are more than anybody can make.
+    /// @dev An 88-bit nonce cannot overflow in practice.
     function withNextNonce(PayerWord word) internal pure returns (PayerWord) {
         unchecked {
             return PayerWord.wrap(PayerWord.unwrap(word) + (1 << NONCE_SHIFT));

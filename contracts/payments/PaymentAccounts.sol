@@ -12,14 +12,14 @@ import {IInferencePayments, PayerAccount} from "./interfaces/IInferencePayments.
 import {IReceiveWithAuthorization} from "./interfaces/IReceiveWithAuthorization.sol";
 import {PayerSlot, PayerWord} from "./PayerWord.sol";
 
-/// @notice The payers' balances: what comes in and goes out of them.
+/// @notice Payers' balances, deposits and withdrawals.
 abstract contract PaymentAccounts is IInferencePayments, InflowPausable, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice How long a withdrawal is public before it can be made, in seconds.
+    /// @notice Delay between the request for a withdrawal and the withdrawal, in seconds.
     uint256 public constant WITHDRAWAL_DELAY_SECONDS = 1 days;
 
-    /// @notice For how long it can be made from then on, in seconds.
+    /// @notice How long the withdrawal stays possible after the delay, in seconds.
     uint256 public constant WITHDRAWAL_WINDOW_SECONDS = 1 days;
 
     uint8 private constant STABLECOIN_DECIMALS = 6;
@@ -63,7 +63,7 @@ abstract contract PaymentAccounts is IInferencePayments, InflowPausable, Reentra
         try IERC20Permit(address(STABLECOIN))
             .permit(msg.sender, address(this), amountUsd6, deadline, v, r, s) {}
             catch {
-            // Somebody ran ahead with it, or it is bad: the allowance that it left, or did not, decides.
+            // The permit was front-run or is invalid. The transfer below succeeds only if the allowance exists.
         }
         (arrivedUsd6,) = _pullFor(msg.sender, amountUsd6);
     }
@@ -140,8 +140,8 @@ abstract contract PaymentAccounts is IInferencePayments, InflowPausable, Reentra
         balance = _deposited(payer, from, arrived);
     }
 
-    /// @dev What came since `before` was held. Everything that moves money holds the same lock, so nothing that the
-    ///      stablecoin calls meanwhile can be counted twice.
+    /// @dev The increase of this contract's balance since `before`. All functions that move money share one reentrancy
+    ///      guard, so a callback from the stablecoin cannot be counted twice.
     function _arrivedSince(uint256 before) private view returns (uint256 arrived) {
         arrived = Math.saturatingSub(STABLECOIN.balanceOf(address(this)), before);
         if (arrived == 0) revert InferencePayments_ZeroAmount();
@@ -193,12 +193,12 @@ abstract contract PaymentAccounts is IInferencePayments, InflowPausable, Reentra
         STABLECOIN.safeTransfer(msg.sender, amountUsd6);
     }
 
-    /// @dev A request that waited for ever would be a withdrawal without delay, whenever a voucher comes.
+    /// @dev Requests lapse. Otherwise a payer could keep one open and withdraw just before a voucher is collected.
     function _isLapsed(PayerWord word) private view returns (bool) {
         return block.timestamp >= word.withdrawableAt() + WITHDRAWAL_WINDOW_SECONDS;
     }
 
-    /// @dev What the payer can take out at this second.
+    /// @dev The amount that the payer can withdraw now.
     function _withdrawable(PayerWord word) internal view returns (uint256) {
         return block.timestamp < word.withdrawableAt() || _isLapsed(word) ? 0 : word.requestedUsd6();
     }

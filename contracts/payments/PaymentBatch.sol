@@ -4,12 +4,12 @@ pragma solidity 0.8.37;
 import {ITransferWithAuthorization} from "./interfaces/ITransferWithAuthorization.sol";
 import {IX402Settler} from "./interfaces/IX402Settler.sol";
 
-/// @notice Where in memory the calls of a batch are made, one after the other.
-/// @dev The calldata of `transferWithAuthorization`, its selector in the last 4 bytes of the first word, with room for the
-///      longest signature.
+/// @notice Points to a memory buffer that is reused for each call of a batch.
+/// @dev The calldata of `transferWithAuthorization`, its selector in the last 4 bytes of the first word, with room for
+///      the longest signature.
 type CallMemory is uint256;
 
-/// @notice Reads payments of x402 that are packed one behind the other, and brings them to the stablecoin.
+/// @notice Decodes packed x402 payments and submits them to the stablecoin.
 /// @dev A payment, from its first byte:
 ///
 ///      | bytes | field                                 |
@@ -22,22 +22,22 @@ type CallMemory is uint256;
 ///      | 2     | length of the signature               |
 ///      | n     | signature: r, s, v; or of a contract's own form |
 ///
-///      Assembly, because this is done for every payment: memory is used again instead of taken anew.
+///      Written in assembly, so that every payment reuses one buffer instead of allocating memory.
 library PaymentBatch {
-    /// @dev Enough for USDC behind its proxy and for a wallet of several owners to answer it.
+    /// @dev Enough for USDC behind its proxy, including the signature check of a multi-signature wallet.
     uint256 internal constant PAYMENT_GAS = 250_000;
 
-    /// @dev A call is given at most 63/64 of what is left, and comes with a few thousand of costs of its own.
+    /// @dev A call forwards at most 63/64 of the remaining gas, and itself costs a few thousand.
     uint256 private constant GAS_BEFORE_PAYMENT = PAYMENT_GAS * 64 / 63 + 10_000;
 
     uint256 private constant FIELDS_BYTES = 71;
 
     uint256 private constant MOST_SIGNATURE_BYTES = 2_048;
 
-    /// @dev Of what a refusal says, for its event.
+    /// @dev Maximum bytes of revert data copied into the event.
     uint256 private constant MOST_REASON_BYTES = 256;
 
-    /// @notice Most payments that so many bytes can hold.
+    /// @notice The maximum number of payments in `length` bytes.
     function mostIn(uint256 length) internal pure returns (uint256) {
         return length / FIELDS_BYTES;
     }
@@ -62,11 +62,11 @@ library PaymentBatch {
         }
     }
 
-    /// @notice Bring the payment that begins at `start` to the stablecoin.
+    /// @notice Submit the payment that begins at `start` to the stablecoin.
     /// @return end Where it ends.
-    /// @return word Its payer and value, as an entry has them.
+    /// @return word Its payer and value, packed as in the event's entries.
     /// @return nonce Its nonce.
-    /// @return done Whether the stablecoin moved it, as it says.
+    /// @return done Whether the call to the stablecoin succeeded.
     function bring(CallMemory memory_, address stablecoin, uint256 start, uint256 limit)
         internal
         returns (uint256 end, uint256 word, uint256 nonce, bool done)
@@ -107,7 +107,7 @@ library PaymentBatch {
         }
     }
 
-    /// @notice The start of what the last call answered.
+    /// @notice The first bytes of the last call's return data.
     function lastReason() internal pure returns (bytes memory reason) {
         assembly ("memory-safe") {
             let size := returndatasize()

@@ -10,9 +10,10 @@ import {PayerWord} from "./PayerWord.sol";
 import {PaymentAccounts} from "./PaymentAccounts.sol";
 import {VoucherBatch} from "./VoucherBatch.sol";
 
-/// @notice Who may sign for a payer's money at which gateway, and what is locked for it.
+/// @notice Session keys and locks: which keys can spend a payer's money at which gateway, and the funds reserved for
+///         them.
 abstract contract PaymentChannels is PaymentAccounts, EIP712 {
-    /// @notice Longest time for which a lock holds without another consent, in seconds.
+    /// @notice Maximum duration of a lock without a new signature, in seconds.
     uint256 public constant MAX_LOCK_SECONDS = 1 days;
 
     bytes32 private constant SESSION_TYPEHASH = keccak256(
@@ -21,7 +22,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
     bytes32 private constant LOCK_TYPEHASH =
         keccak256("Lock(address payer,address key,address gateway,uint256 coverUsd6,uint256 until)");
 
-    /// @dev The gateway first: in a batch it is the same for all.
+    /// @dev Keyed by gateway first, because a whole batch has the same gateway.
     mapping(address gateway => mapping(address payer => mapping(address key => ChannelSlot))) internal
         _channels;
 
@@ -94,7 +95,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
         return block.timestamp < word.lockedUntil();
     }
 
-    /// @dev What the key may have collected in all, and until when. The payer itself has neither limit nor expiry.
+    /// @dev The key's cumulative limit and expiry. The payer's own key has neither.
     function _terms(address payer, address key, ChannelWord word)
         internal
         pure
@@ -122,7 +123,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
         uint256 balance = account_.balanceUsd6();
         uint256 collected = word.collectedUsd6();
         uint256 covered = collected + word.lockedUsd6();
-        // Consent to less was not consent to hold all of it until then.
+        // A signature for a smaller cover must not extend a larger lock.
         if (coverUsd6 < covered || coverUsd6 == collected) {
             revert InferencePayments_LimitTooLow(coverUsd6, covered);
         }
@@ -134,7 +135,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
         emit Locked(payer, key, msg.sender, added, locked, until);
     }
 
-    /// @dev No consent to hold money longer than the key's own time, or than anybody should.
+    /// @dev A lock cannot outlast its key or MAX_LOCK_SECONDS.
     function _checkLock(address payer, address key, ChannelWord word, uint256 coverUsd6, uint256 until)
         private
         view
@@ -185,7 +186,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
         (uint256 limitUsd6, uint256 expiresAt) = _terms(payer, key, word);
         if (block.timestamp >= expiresAt) return 0;
         PayerWord account_ = _accounts[payer].word;
-        // What is locked no longer is released in passing.
+        // An expired lock counts too, because collecting releases it.
         uint256 money = account_.balanceUsd6() - _withdrawable(account_) + word.lockedUsd6();
         return Math.min(limitUsd6 - word.collectedUsd6(), money);
     }
@@ -227,7 +228,7 @@ abstract contract PaymentChannels is PaymentAccounts, EIP712 {
 
     /// @inheritdoc IInferencePayments
     function sessionDigest(SessionAuthorization calldata authorization) public view returns (bytes32) {
-        // All its fields are words of fixed size, which is how EIP-712 encodes them.
+        // All fields have a fixed size, so ABI encoding equals EIP-712 encoding.
         return _hashTypedDataV4(keccak256(abi.encode(SESSION_TYPEHASH, authorization)));
     }
 }

@@ -5,12 +5,12 @@ import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {AccountSignature} from "./AccountSignature.sol";
 import {IInferencePayments} from "./interfaces/IInferencePayments.sol";
 
-/// @notice One voucher as it was read.
-/// @param payer Whose money it is.
-/// @param key Who signed: the payer, or whoever the signature leads to; zero if it leads to nobody.
+/// @notice A decoded voucher.
+/// @param payer The account that pays.
+/// @param key The signer: the payer or the recovered address; zero if the signature is invalid.
 /// @param cumulativeUsd6 All that the key has promised this gateway so far.
-/// @param parts Where in the calldata its allocation to works begins; what it begins from stands before it.
-/// @param end Where that ends.
+/// @param parts Calldata offset of its allocation to works. The expected collected total comes just before it.
+/// @param end Calldata offset of the voucher's end.
 struct Voucher {
     address payer;
     address key;
@@ -19,12 +19,12 @@ struct Voucher {
     uint256 end;
 }
 
-/// @notice Where in memory the digests of a batch are made, one after the other.
-/// @dev From its start: the message as EIP-712 encodes it (type, payer, gateway, cumulative) 128 bytes; what is hashed with
-///      it (0x1901, domain, message's hash) 66; at 224 the question to the precompile (digest, v, r, s) 128.
+/// @notice Points to a memory buffer that is reused for each digest of a batch.
+/// @dev Layout: 128 bytes for the EIP-712 message (type, payer, gateway, cumulative); 66 bytes for the digest's
+///      preimage (0x1901, domain, message hash); at offset 224, 128 bytes of input for `ecrecover` (digest, v, r, s).
 type DigestMemory is uint256;
 
-/// @notice Reads vouchers that are packed one behind the other, and who signed them.
+/// @notice Decodes packed vouchers and recovers their signers.
 /// @dev A voucher, from its first byte:
 ///
 ///      | bytes | field                                                                              |
@@ -32,35 +32,35 @@ type DigestMemory is uint256;
 ///      | 1     | number of parts; its highest bit says that the payer is a contract that signed     |
 ///      | 20    | payer                                                                              |
 ///      | 7     | cumulative amount, 10⁻⁶ dollars                                                    |
-///      | 64    | signature of a key (r, yParity and s: ERC-2098); a contract's: 2 bytes of length, itself |
-///      | 7     | only where there are parts: what the channel must have had collected before, 10⁻⁶ dollars  |
-///      | 8 × n | parts: 1 byte place in the list of works, 7 bytes of 10⁻⁶ dollars                  |
-///      | 1     | only where there are no parts: the place of the work that gets the whole           |
+///      | 64    | signature of a key (r, yParity and s: ERC-2098); of a contract: 2-byte length, data |
+///      | 7     | only with parts: the expected collected total of the channel, 10⁻⁶ dollars         |
+///      | 8 × n | parts: 1 byte index in the list of works, 7 bytes of 10⁻⁶ dollars                  |
+///      | 1     | only without parts: the index of the work that gets the whole amount               |
 ///
-///      Assembly, because this is done for every voucher: memory is used again instead of taken anew.
+///      Written in assembly, so that every voucher reuses one buffer instead of allocating memory.
 library VoucherBatch {
     bytes32 internal constant TYPE_HASH =
         keccak256("Voucher(address payer,address gateway,uint256 cumulativeUsd6)");
 
-    /// @dev Another type for what a contract is asked: its owner may be a session key as well, and what that signs would
-    ///      else be collected in the channel of each.
+    /// @dev Contract accounts sign a separate type. Their owner may also be a session key, and one signature could
+    ///      otherwise be collected in both channels.
     bytes32 internal constant ACCOUNT_TYPE_HASH =
         keccak256("AccountVoucher(address payer,address gateway,uint256 cumulativeUsd6)");
 
-    /// @dev Of a key, whole to one work.
+    /// @dev Size of a voucher that is signed by a key and goes entirely to one work.
     uint256 internal constant PLAIN_BYTES = 93;
 
     uint256 private constant FIELDS_BYTES = 28;
     uint256 private constant SIGNATURE_BYTES = 64;
 
-    /// @dev Of a contract with an empty signature.
+    /// @dev Size of the smallest voucher: a contract's, with an empty signature.
     uint256 private constant LEAST_BYTES = FIELDS_BYTES + 3;
 
     uint256 private constant BEFORE_BYTES = 7;
     uint256 private constant PART_BYTES = 8;
     uint256 private constant CONTRACT_BIT = 0x80;
 
-    /// @notice Most vouchers that so many bytes can hold.
+    /// @notice The maximum number of vouchers in `length` bytes.
     function mostIn(uint256 length) internal pure returns (uint256) {
         return length / LEAST_BYTES;
     }
@@ -86,13 +86,13 @@ library VoucherBatch {
         }
     }
 
-    /// @notice Note the message of the voucher that begins at `start`, and find the key that signed it, unless it is a
-    ///         contract's.
-    /// @return key Zero if the signature leads to nobody, or is a contract's.
-    /// @return count Its first byte.
-    /// @dev A signature has a twin with the other half of the curve's order; both lead to the same key, and a voucher
-    ///      counts by its amount, however often it comes. The precompile answers nothing to one that leads nowhere.
-    ///      Beyond the end of the batch there is whatever follows; it is refused as a whole once that is known.
+    /// @notice Copy the message of the voucher at `start` into the buffer, and recover its signer unless a contract
+    ///         signed.
+    /// @return key Zero if the signature is invalid or a contract's.
+    /// @return count The voucher's first byte.
+    /// @dev Signature malleability is harmless: both forms recover the same key, and amounts are cumulative, so a
+    ///      replay collects nothing. The precompile returns no data for an invalid signature. This may read past the
+    ///      end of a truncated batch, which is then rejected as a whole.
     function recover(uint256 start, DigestMemory memory_) internal view returns (address key, uint256 count) {
         assembly ("memory-safe") {
             let fields := calldataload(start)
@@ -140,7 +140,7 @@ library VoucherBatch {
         }
     }
 
-    /// @dev Its key is the payer, if the payer's code says that it signed.
+    /// @dev Sets the voucher's key to the payer if the payer's code accepts the signature.
     /// @return end Where the signature ends.
     function _ask(uint256 start, uint256 limit, DigestMemory memory_, Voucher memory voucher)
         private
@@ -164,16 +164,17 @@ library VoucherBatch {
         if (isSigned) voucher.key = voucher.payer;
     }
 
-    /// @notice Whether its allocation goes on from where the channel is. One that is whole goes on from anywhere.
-    /// @dev Parts are amounts of what is newly due: brought again after they were filled for a part, they would be filled
-    ///      from the first once more.
+    /// @notice Whether the voucher's parts were packed for the channel's current collected total. Always true without
+    ///         parts.
+    /// @dev Parts divide the uncollected amount. Without this check, resubmitting a partly collected voucher would fill
+    ///      its first parts again.
     function goesOnFrom(Voucher memory voucher, uint256 collectedUsd6) internal pure returns (bool) {
         return _isWhole(voucher) || _amountBefore(voucher.parts) == collectedUsd6;
     }
 
-    /// @notice Give `amountUsd6` to the works' `amountsUsd6`: whole to the one that is named, or by the parts in their
-    ///         order, each at most what it says.
-    /// @return placedUsd6 As much of it as was taken.
+    /// @notice Add `amountUsd6` to the works' `amountsUsd6`: all to the named work, or part by part in order, each up
+    ///         to its amount.
+    /// @return placedUsd6 The amount that was allocated.
     function place(Voucher memory voucher, uint256[] memory amountsUsd6, uint256 amountUsd6)
         internal
         pure
@@ -190,7 +191,7 @@ library VoucherBatch {
         }
     }
 
-    /// @notice Most that the voucher's parts let be taken of `amountUsd6`.
+    /// @notice `amountUsd6`, capped at the sum of the voucher's parts.
     function allocated(Voucher memory voucher, uint256 amountUsd6) internal pure returns (uint256) {
         if (_isWhole(voucher)) return amountUsd6;
         uint256 sum = 0;

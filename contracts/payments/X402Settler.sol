@@ -20,10 +20,10 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
     using PaymentBatch for CallMemory;
 
-    /// @notice How long a gateway may take to say what was used, in seconds.
+    /// @notice A gateway's time to report usage, in seconds.
     uint256 public constant PENDING_SECONDS = 1 days;
 
-    /// @notice What each payment is given at most.
+    /// @notice Gas limit of each payment.
     uint256 public constant PAYMENT_GAS = PaymentBatch.PAYMENT_GAS;
 
     bytes32 private constant PAY_TO_CODE_HASH = keccak256(type(ClusterPayTo).creationCode);
@@ -33,8 +33,8 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
 
     mapping(bytes32 batchId => PendingBatch) private _pending;
 
-    /// @param payments What income and credits go through. It takes from its caller alone and cannot be changed, so it is
-    ///        approved once for all.
+    /// @param payments Receives income and credits. It is immutable and pulls only from its caller, so it gets one
+    ///        unlimited approval.
     /// @param stablecoin The same as that of `payments`.
     constructor(IInferencePayments payments, IERC20 stablecoin) {
         if (address(payments) == address(0)) revert X402Settler_ZeroAddress();
@@ -64,7 +64,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         nonReentrant
         returns (bytes32 batchId, uint256 settledUsd6)
     {
-        // What nobody has registered could go nowhere later.
+        // Reject an unregistered model now: its payments could never be paid out.
         // slither-disable-next-line unused-return
         if (work.modelId != NO_MODEL) PAYMENTS.MODELS().royaltyOf(work.modelId);
         uint256[] memory entries;
@@ -93,7 +93,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
     function passOn(address gateway, Work calldata work, uint256[] calldata entries) external nonReentrant {
         bytes32 batchId = _batchId(gateway, work, entries);
         PendingBatch memory batch = _close(batchId);
-        // While deposits are paused its gateway cannot say what was used: it has all of the time after that.
+        // The gateway cannot report usage while deposits are paused, so its time restarts when the pause ends.
         uint256 pausedUntil = InflowPausable(address(PAYMENTS)).inflowPausedUntil();
         uint256 openAt = Math.max(batch.settledAt, pausedUntil) + PENDING_SECONDS;
         if (block.timestamp < openAt) revert X402Settler_TooEarly(batchId, openAt);
@@ -112,7 +112,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         _pay(work, amountUsd6, new uint256[](0), bytes32(uint256(uint160(from))));
     }
 
-    /// @dev What lay at the address before is left there: only the difference that the calls made can be theirs.
+    /// @dev Takes only the amount that these payments added. Any earlier balance stays at the address.
     function _take(ClusterId clusterId, bytes calldata payments)
         private
         returns (uint256 settledUsd6, uint256[] memory entries)
@@ -125,8 +125,8 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         _requireArrived(_fetch(clusterId, msg.sender, to, settledUsd6), settledUsd6);
     }
 
-    /// @dev One payment after the other. The entries are as many as the batch can hold and cut afterwards, so they need not
-    ///      be cleared.
+    /// @dev Submits the payments in order. The entries array is allocated at its maximum size and truncated afterwards,
+    ///      so it need not be zeroed.
     function _bringAll(address to, bytes calldata payments)
         private
         returns (uint256 settledUsd6, uint256[] memory entries)
@@ -167,7 +167,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev Let the address, which comes to be if it is not there yet, send `amountUsd6` here.
+    /// @dev Pulls `amountUsd6` from the ClusterPayTo at `from`, deploying it first if necessary.
     function _fetch(ClusterId clusterId, address gateway, address from, uint256 amountUsd6)
         private
         returns (uint256 arrivedUsd6)
@@ -186,7 +186,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         if (arrivedUsd6 < requiredUsd6) revert X402Settler_Short(arrivedUsd6, requiredUsd6);
     }
 
-    /// @dev What was pending is not any more.
+    /// @dev Removes and returns a pending batch.
     function _close(bytes32 batchId) private returns (PendingBatch memory batch) {
         batch = _pending[batchId];
         if (batch.amountUsd6 == 0) revert X402Settler_NotPending(batchId);
@@ -195,7 +195,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
 
     // ------------------------------------------------------------------ splitting
 
-    /// @dev Each credit goes to whoever made the payment, at most what it brought: a gateway can give nothing to others.
+    /// @dev Each credit goes to the payment's payer and cannot exceed the payment, so a gateway cannot redirect money.
     function _split(
         Work calldata work,
         uint256 settledUsd6,
@@ -212,7 +212,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
             if (place >= count) revert X402Settler_NoSuchPlace(place, count);
             least = place + 1;
             uint256 entry = entries[2 * place];
-            // It failed: there is nothing to give back.
+            // A failed payment has nothing to credit.
             if (entry == 0) continue;
             if (amountUsd6 > uint96(entry)) revert X402Settler_OverLimit(amountUsd6, uint96(entry));
             balances[i] = entry >> 96 << 96 | amountUsd6;
@@ -223,7 +223,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
     function _pay(Work memory work, uint256 amountUsd6, uint256[] memory balances, bytes32 reference_)
         private
     {
-        // What of it arrives is measured and told there.
+        // InferencePayments measures and logs the amount received.
         // slither-disable-next-line unused-return
         PAYMENTS.pay(work, amountUsd6, balances, reference_);
     }
@@ -244,7 +244,7 @@ contract X402Settler is IX402Settler, ReentrancyGuardTransient {
         return bytes32(uint256(ClusterId.unwrap(clusterId)) << 160 | uint160(gateway));
     }
 
-    /// @dev Nonces are in it, of which a payer can use each once: no two batches are one.
+    /// @dev Batch ids are unique, because the entries contain single-use nonces.
     function _batchId(address gateway, Work calldata work, uint256[] memory entries)
         private
         pure

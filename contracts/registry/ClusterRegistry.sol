@@ -11,17 +11,18 @@ import {Cluster, ClusterSpec, ClusterStatus, IClusterRegistry} from "./interface
 import {IRegisteredShare} from "./interfaces/IRegisteredShare.sol";
 
 /// @notice See IClusterRegistry.
-/// @dev The specifications of a cluster are kept for ever, by the epoch from which they act. `_specEpochs` lists
-///      those epochs in ascending order; the newest two are also in the cluster's first slot, so that the one in
-///      force now or a few epochs ago is found without reading the list.
+/// @dev All specifications of a cluster are kept, keyed by their first epoch. `_specEpochs` lists those epochs in
+///      ascending order. The newest two are also in the cluster's first slot, so recent specifications are found
+///      without reading the list.
 contract ClusterRegistry is IClusterRegistry, Authorised {
-    /// @notice Notice, in seconds, of a change that may raise what is taken before the holders.
+    /// @notice Notice period, in seconds, of a change that can raise costs or the reserve, which rank before the
+    ///         holders.
     uint256 public constant SPEC_NOTICE_SECONDS = 7 days;
 
     /// @notice Notice, in seconds, of any other change once shares can be held.
     uint256 public constant LIGHT_NOTICE_SECONDS = Epochs.EPOCH_SECONDS;
 
-    /// @notice Fewest and most shares that a cluster may be authorised for, in the share's smallest unit.
+    /// @notice Minimum and maximum shares that a cluster may be authorised for, in the share's smallest unit.
     uint256 public constant MIN_AUTHORISED_SHARES = 1e6;
     uint256 public constant MAX_AUTHORISED_SHARES = uint64(type(int64).max);
 
@@ -172,13 +173,13 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
     function replaceIssuer(ClusterId clusterId, address previousIssuer, address issuer) external restricted {
         Entry storage entry = _existing(clusterId);
         if (issuer == address(0)) revert ClusterRegistry_ZeroAddress();
-        // The caller names whom it takes for the issuer, so that an order signed before another replacement fails.
+        // The caller names the issuer to replace, so a call signed before another replacement fails.
         if (previousIssuer != entry.issuer) {
             revert ClusterRegistry_NotTheIssuer(clusterId, previousIssuer, entry.issuer);
         }
         entry.issuer = issuer;
         emit IssuerReplaced(clusterId, previousIssuer, issuer);
-        // Revoked first: appointing the same account again (it may have renounced its role) leaves it appointed.
+        // Revoke first, so that reappointing the same account works. It may have renounced its role.
         uint64 roleId = Powers.over(Powers.ISSUER, clusterId);
         IAuthority(authority()).revokeRole(roleId, previousIssuer);
         IAuthority(authority()).grantRole(roleId, issuer, 0);
@@ -229,7 +230,7 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
         if (epoch >= entry.priorSpecEpoch) return entry.priorSpecEpoch;
 
         uint32[] storage epochs = _specEpochs[clusterId];
-        // The answer is at `low`, below `high`; the first entry is 0, so there always is one.
+        // Binary search in [low, high). The first entry is 0, so there is always a result.
         uint256 low = 0;
         uint256 high = epochs.length - 2;
         while (high - low > 1) {
@@ -285,7 +286,7 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
         return uint32(Epochs.epochAt(block.timestamp));
     }
 
-    /// @dev What is no share (no code, another answer) belongs to cluster 0, which is no cluster.
+    /// @dev Returns 0 (no cluster) if `share` has no code or returns something other than a cluster id.
     function _clusterIdOf(address share) private view returns (ClusterId) {
         (bool ok, bytes memory answer) = share.staticcall(abi.encodeCall(IRegisteredShare.clusterId, ()));
         if (!ok || answer.length != 32) return ClusterId.wrap(0);

@@ -3,7 +3,7 @@ pragma solidity 0.8.37;
 
 import {ClusterSpec, IClusterRegistry} from "./interfaces/IClusterRegistry.sol";
 
-/// @notice What a specification may say, and which changes of it cost the holders nothing.
+/// @notice Validates specifications, and identifies changes that cost the holders nothing.
 library ClusterSpecs {
     uint256 internal constant MAX_GPU_COUNT = 1_000_000;
     uint256 internal constant MIN_PUE_BPS = 10_000;
@@ -41,8 +41,8 @@ library ClusterSpecs {
         _checkRange("reserveTargetUsd6", spec.reserveTargetUsd6, 0, MAX_AMOUNT_USD6);
     }
 
-    /// @notice Whether going from `current` to `next` can raise nothing that is taken before the holders: only the
-    ///         roots differ, and numbers that costs or the reserve are reckoned from are the same or lower.
+    /// @notice Whether the change from `current` to `next` cannot raise costs or the reserve. The roots may differ, the
+    ///         inputs of costs and reserve may fall, and everything else must stay the same.
     function isLighter(ClusterSpec memory current, ClusterSpec calldata next) internal pure returns (bool) {
         return next.gpuModel == current.gpuModel && next.region == current.region
             && next.depreciationLifeSeconds == current.depreciationLifeSeconds
@@ -61,7 +61,7 @@ library ClusterSpecs {
         }
     }
 
-    /// @dev One to 31 printable ASCII characters, then zeros only: what is shown to an investor is what is stored,
+    /// @dev Requires 1 to 31 printable ASCII characters, padded with zeros. Investors then see exactly the stored text,
     ///      without look-alikes or hidden characters.
     function _checkText(string memory field, bytes32 value) private pure {
         uint256 length;

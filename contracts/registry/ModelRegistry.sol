@@ -6,15 +6,15 @@ import {IModelRegistry, Model} from "./interfaces/IModelRegistry.sol";
 
 /// @notice See IModelRegistry.
 contract ModelRegistry is IModelRegistry {
-    /// @notice Most that a model may ask, in 1/10,000 of what is paid for its use.
+    /// @notice Highest royalty, in 1/10,000 of the payments for a model's use.
     uint256 public constant MAX_ROYALTY_BPS = 1_000;
 
-    /// @notice How long a rise is public before it acts, in seconds.
+    /// @notice Notice period of a royalty increase, in seconds.
     uint256 public constant ROYALTY_NOTICE_SECONDS = 7 days;
 
     uint256 public constant MAX_NAME_BYTES = 128;
 
-    /// @dev One slot: all that a collection reads.
+    /// @dev One slot, with everything that collecting payments reads.
     struct Royalty {
         address payTo;
         uint16 royaltyBps;

@@ -34,7 +34,7 @@ contract RelatedParties is IRelatedParties, Authorised {
         if (fromEpoch > present) revert RelatedParties_InTheFuture(fromEpoch, present);
         Relation storage relation = _relations[clusterId][account];
         if (relation.isDeclared) {
-            // One that lasts would else begin later than was said, and one that is over be overwritten.
+            // An ongoing relation must not get a later start, and an ended one must not be overwritten.
             if (relation.toEpoch == 0) {
                 if (fromEpoch >= relation.fromEpoch) {
                     revert RelatedParties_NotEarlier(fromEpoch, relation.fromEpoch);
@@ -47,8 +47,8 @@ contract RelatedParties is IRelatedParties, Authorised {
         emit RelationDeclared(clusterId, account, msg.sender, fromEpoch, documentHash);
     }
 
-    /// @dev The registrar may have an execution delay, which only `restricted` functions honour; a declaration gives and
-    ///      takes nothing, so that it need not wait.
+    /// @dev Ignores the registrar's execution delay, which only `restricted` functions honour. A declaration moves no
+    ///      money and grants no rights, so it need not wait.
     function _holds(uint64 role) private view returns (bool isMember) {
         // slither-disable-next-line unused-return
         (isMember,) = IAuthority(authority()).hasRole(role, msg.sender);

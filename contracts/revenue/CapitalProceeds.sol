@@ -15,20 +15,20 @@ import {ITranche} from "./interfaces/ITranche.sol";
 import {IWaterfall} from "./interfaces/IWaterfall.sol";
 
 /// @notice See ICapitalProceeds.
-/// @dev Units and widths are those of the share's income stream, for the same bounds: MAX_PROCEEDS_USD6 over the least
-///      supply that a share can have fits the index, and all of it fits one account.
+/// @dev Units, widths and bounds are those of the share's income stream. MAX_PROCEEDS_USD6 fits one account, and
+///      divided by the minimum supply it fits the index.
 contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice Most proceeds that a cluster can have, in 10⁻⁶ dollars: 10¹² dollars.
+    /// @notice Maximum proceeds that a cluster can have, in 10⁻⁶ dollars: 10¹² dollars.
     uint256 public constant MAX_PROCEEDS_USD6 = 1e18;
 
     uint8 private constant STABLECOIN_DECIMALS = 6;
     uint256 private constant INDEX_FRACTION_BITS = 72;
-    /// @dev The frozen amount that stands for all.
+    /// @dev The frozen amount that marks a completely frozen wallet.
     uint256 private constant FROZEN_WHOLE = type(uint64).max;
 
-    /// @dev Two slots; settling reads no more than the first while the index stands.
+    /// @dev Two slots. While the index is unchanged, settling reads only the first.
     /// @param share Taken from the registry at the first deposit; a cluster's share is registered once.
     struct Book {
         uint112 index;
@@ -38,7 +38,7 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
         uint64 paidUsd6;
     }
 
-    /// @param earned Brought by the owner's balances up to the moment when the book's index was `index`, and not paid.
+    /// @param earned Unpaid capital that the owner had earned when the book's index was `index`.
     struct Account {
         uint112 index;
         uint136 earned;
@@ -52,7 +52,7 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
     mapping(ClusterId clusterId => Book) private _books;
     mapping(ClusterId clusterId => mapping(address owner => Account)) private _accounts;
 
-    /// @param stablecoin What proceeds are paid in; it must have 6 decimals.
+    /// @param stablecoin The token for proceeds; it must have 6 decimals.
     constructor(IClusterRegistry registry, IWaterfall waterfall, IERC20Metadata stablecoin) {
         uint8 stablecoinDecimals = stablecoin.decimals();
         if (stablecoinDecimals != STABLECOIN_DECIMALS) {
@@ -97,7 +97,7 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
         emit ProceedsReceived(clusterId, msg.sender, kind, reference_, amountUsd6, total);
     }
 
-    /// @dev From here on the supply stands, and no balance changes unsettled.
+    /// @dev After this the supply is fixed, and every balance change is settled first.
     function _closeBooks(ClusterId clusterId) private returns (IClusterShare share) {
         Cluster memory cluster = REGISTRY.cluster(clusterId);
         if (cluster.status != ClusterStatus.Retired) revert CapitalProceeds_BooksOpen(clusterId);
@@ -105,9 +105,10 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
         if (!share.booksClosed()) share.closeBooks();
     }
 
-    /// @dev A tranche that cannot be read stops the deposit: a junior is never paid before the senior is known.
+    /// @dev A tranche that reverts blocks the deposit: holders are never paid before the senior claims are known.
     function _checkLenders(ClusterId clusterId) private view {
-        // What was paid to them is a part of what was assigned, and anyone can have the rest paid.
+        // The paid amounts do not matter: they are part of the assigned ones, and anyone can trigger the remaining
+        // payment.
         // slither-disable-next-line unused-return
         (address[] memory tranches, uint256[] memory assignedUsd6,) = WATERFALL.tranches(clusterId);
         uint256 owedUsd6 = 0;
@@ -119,7 +120,7 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc ICapitalBook
-    /// @dev Open to all, at any moment, also in the middle of a deposit: it writes down what is so already.
+    /// @dev Anyone can call this at any time, even during a deposit: it only records capital that is already earned.
     function settle(ClusterId clusterId, address owner) external {
         _settle(_books[clusterId], _accounts[clusterId][owner], owner);
     }
@@ -131,7 +132,7 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
         account.index = index;
     }
 
-    /// @dev Exact: the product needs no division, so that settling often or seldom gives the same.
+    /// @dev Exact: there is no division, so the result does not depend on how often the account is settled.
     function _earned(Book storage book, Account storage account, address owner)
         private
         view
@@ -166,8 +167,8 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
         STABLECOIN.safeTransfer(payee, amountUsd6);
     }
 
-    /// @dev One step for every time that the wallet was replaced, each of which takes Enforcement days; it ends, because
-    ///      a wallet that was replaced replaces none. Any limit would strand what is beyond it.
+    /// @dev One iteration per recovery of the wallet, and each recovery takes days. The loop ends because a recovered
+    ///      wallet cannot become a replacement. A limit on iterations could strand money.
     function _payeeOf(ClusterId clusterId, IClusterShare share, address owner)
         private
         view

@@ -29,10 +29,10 @@ import {IWaterfall, WaterfallState} from "./interfaces/IWaterfall.sol";
 contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
 
-    /// @notice Most tranches a cluster can have: they are read at every distribution.
+    /// @notice Maximum number of tranches a cluster can have: they are read at every distribution.
     uint256 public constant MAX_TRANCHES = 4;
 
-    /// @notice Most income that a cluster can have over its life, in 10⁻⁶ dollars; the share's stream takes as much.
+    /// @notice Maximum lifetime income of a cluster, in 10⁻⁶ dollars. The share's stream has the same limit.
     uint256 public constant MAX_RECEIVED_USD6 = 1e18;
 
     uint8 private constant STABLECOIN_DECIMALS = 6;
@@ -50,8 +50,9 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         uint64 operatorPaid;
     }
 
-    /// @dev What costs are counted from. `baseCost` is the cost of all epochs up to `baseEpoch`, in 1/OperatingCost.SCALE,
-    ///      with `baseEnergyWh` of energy. Those after it cost by `terms` until the next specification. Three slots.
+    /// @dev The checkpoint for operating cost. `baseCost` is the cost of all epochs up to `baseEpoch`, in
+    ///      1/OperatingCost.SCALE, and `baseEnergyWh` their energy. Later epochs are priced by `terms` until the next
+    ///      specification. Three slots.
     /// @param reserveCarryBps Remainder of the reserve's share, in 1/10,000 of 10⁻⁶ dollars.
     /// @param specEpoch First epoch of the specification that `terms` were taken from.
     struct Costs {
@@ -80,7 +81,7 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     mapping(ClusterId clusterId => Costs) private _costs;
     mapping(ClusterId clusterId => TrancheAccount[]) private _tranches;
 
-    /// @param stablecoin What all income is paid in; it must have 6 decimals.
+    /// @param stablecoin The token for income; it must have 6 decimals.
     constructor(
         IAuthority authority_,
         IClusterRegistry registry,
@@ -153,8 +154,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
 
     /// @inheritdoc IWaterfall
     function applySpec(ClusterId clusterId) external nonReentrant {
-        // What came in before is split as if it had been at once, so that the moment of a distribution does not
-        // decide which reserve share it meets.
+        // Distribute earlier income first, so that the timing of distributions cannot decide which reserve share
+        // applies to it.
         _distribute(clusterId);
         Costs storage costs = _costs[clusterId];
         uint256 resolved = ORACLE.resolvedEpoch(clusterId);
@@ -187,14 +188,14 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         (uint256 finalDown, uint256 due, bool ended) = _operatorDue(clusterId, costs);
         int256 reserveUsd6;
         if (ended) {
-            // Nothing is left to replace: what the reserve holds runs down the waterfall like income.
+            // No hardware is left to replace, so the reserve is distributed like income.
             uint256 released = totals.reserveAssigned - totals.reserveDrawn;
             left += released;
             totals.reserveAssigned = totals.reserveDrawn;
             reserveUsd6 = -int256(released);
         }
 
-        // With what was assigned before back in hand, the due is taken anew: it falls where a report released escrow.
+        // Recompute the operator's total from scratch: it falls when a report releases escrow.
         left += totals.operatorAssigned;
         int256 operatorUsd6 = -int256(uint256(totals.operatorAssigned));
         totals.operatorAssigned = uint64(Math.min(left, due));
@@ -220,7 +221,7 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         _stream(clusterId, costs.share, totals);
     }
 
-    /// @dev Each tranche in its order takes what it is due and was not assigned.
+    /// @dev Assigns each tranche its unassigned debt service, by seniority.
     function _assignTranches(ClusterId clusterId, uint256 left) private returns (uint256 assignedUsd6) {
         TrancheAccount[] storage accounts = _tranches[clusterId];
         uint256 count = accounts.length;
@@ -236,8 +237,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev The reserve's share of `amount`, rounded down with the remainder carried, and no more than its target
-    ///      leaves room for.
+    /// @dev The reserve's share of `amount`, rounded down with the remainder carried. It never fills the reserve beyond
+    ///      its target.
     function _reserveShare(Costs storage costs, Totals memory totals, uint256 amount)
         private
         returns (uint256 reserveUsd6)
@@ -249,8 +250,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         return held < target ? Math.min(scaled / BPS, target - held) : 0;
     }
 
-    /// @dev Pass to the share what was assigned to the holders and not streamed. A share that cannot take it (no
-    ///      supply, or a stablecoin that refuses it) does not stop the levels above; it is tried again next time.
+    /// @dev Funds the share with the holders' unstreamed income. If that fails (zero supply, or the stablecoin rejects
+    ///      it), the senior levels are still served, and the next distribution tries again.
     function _stream(ClusterId clusterId, IClusterShare share, Totals memory totals) private {
         uint256 amountUsd6 = totals.holdersAssigned - totals.holdersStreamed;
         if (amountUsd6 == 0) return;
@@ -269,8 +270,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         emit HoldersDeferred(clusterId, address(share), amountUsd6, reason);
     }
 
-    /// @dev A stablecoin that is paused, or has blacklisted the share, refuses the approval already. What it answers is
-    ///      not decoded: no boolean would stop the split without a reason.
+    /// @dev The approval fails if the stablecoin is paused or has blacklisted the share. The return data is compared,
+    ///      not decoded: decoding a value that is not a boolean would revert the distribution without a reason.
     function _tryApprove(address share, uint256 amountUsd6) private returns (bool ok, bytes memory answer) {
         (ok, answer) = address(STABLECOIN).call(abi.encodeCall(IERC20.approve, (share, amountUsd6)));
         if (ok && answer.length != 0) ok = answer.length == 32 && uint256(bytes32(answer)) == 1;
@@ -315,8 +316,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         onlyPower(Powers.TRUSTEE, clusterId)
     {
         if (amountUsd6 == 0) revert Waterfall_ZeroAmount();
-        // What came in before the draw is split before it, so that the moment of a distribution does not decide
-        // whether it fills the reserve again.
+        // Distribute earlier income first, so that the timing of distributions cannot decide whether it refills the
+        // reserve.
         _distribute(clusterId);
         Totals storage totals = _totals[clusterId];
         uint256 held = totals.reserveAssigned - totals.reserveDrawn;
@@ -364,8 +365,8 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     // ------------------------------------------------------------------ cost
 
     /// @return finalDown Cost of the resolved epochs, rounded down.
-    /// @return dueUp With the maximum for the time since, rounded up; once ended, no more than is final.
-    /// @return ended Whether the cluster is retired and its last epoch resolved: no cost will come any more.
+    /// @return dueUp That cost plus the maximum for the time since, rounded up. Equal to `finalDown` once `ended`.
+    /// @return ended Whether the cluster is retired and its last epoch resolved, so that no more cost can accrue.
     function _operatorDue(ClusterId clusterId, Costs memory costs)
         private
         view
@@ -382,11 +383,11 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         dueUp = ended ? finalDown : Math.ceilDiv(finalCost + maximumSince, OperatingCost.SCALE);
     }
 
-    /// @dev Walk back from the newest specification to the one that the base is counted by, each by its own time: who
-    ///      calls what when decides nothing.
+    /// @dev Walks back from the newest specification to the checkpoint, and prices each period by the specification
+    ///      then in force. The result does not depend on the timing of any call.
     /// @param energyWh Counted energy of all epochs up to `resolved`.
     /// @return finalCost Cost of the epochs up to `resolved`, in 1/OperatingCost.SCALE.
-    /// @return maximumSince The most that the time from then to `accruesTo` can cost, likewise.
+    /// @return maximumSince Maximum cost from the end of `resolved` to `accruesTo`, in the same unit.
     function _cost(
         ClusterId clusterId,
         Costs memory costs,
@@ -418,7 +419,7 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         }
     }
 
-    /// @dev What costs in `epoch` are counted by, and the epoch from which they are.
+    /// @dev The cost terms in force in `epoch`, and their first epoch.
     function _termsAt(ClusterId clusterId, Costs memory costs, uint256 epoch)
         private
         view

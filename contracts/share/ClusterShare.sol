@@ -19,7 +19,7 @@ import {ShareBase} from "./ShareBase.sol";
 import {ShareExtension} from "./ShareExtension.sol";
 
 /// @notice See IClusterShare.
-/// @dev What is used every day is here; the rest is the ShareExtension's code, run on this contract's storage.
+/// @dev Frequently used functions are here. The others are in ShareExtension and run by delegatecall.
 contract ClusterShare is ShareBase, IClusterShare {
     using SafeERC20 for IERC20;
 
@@ -29,7 +29,7 @@ contract ClusterShare is ShareBase, IClusterShare {
     address public immutable EXTENSION;
 
     /// @param name_ Name of the token, also of its EIP-712 domain.
-    /// @param extension The other half of the code; it also says which system the share belongs to.
+    /// @param extension The other half of the code. It also supplies the addresses of the system's contracts.
     constructor(string memory name_, string memory symbol_, ClusterId clusterId_, ShareExtension extension)
         ShareBase(name_, symbol_, extension.system())
     {
@@ -63,7 +63,7 @@ contract ClusterShare is ShareBase, IClusterShare {
         }
         uint256 authorised = REGISTRY.cluster(CLUSTER_ID).authorisedShares;
         for (uint256 i; i < accounts.length; ++i) {
-            // Checked before each mint: the words hold supplies up to the limit, which is below 2^63.
+            // Check before each mint: the packed words rely on the authorised supply, which is below 2^63.
             if (amounts[i] > authorised - totalSupply()) {
                 revert ClusterShare_OverAuthorised(amounts[i], authorised - totalSupply());
             }
@@ -151,7 +151,7 @@ contract ClusterShare is ShareBase, IClusterShare {
         STABLECOIN.safeTransfer(recipient, amountUsd6);
     }
 
-    /// @dev As often as a wallet was recovered, which takes two offices and two weeks each time.
+    /// @dev One iteration per recovery of the wallet. Each recovery takes two roles and two weeks.
     function _lastSuccessor(address account) private view returns (address) {
         while (_successors[account] != address(0)) account = _successors[account];
         return account;
@@ -193,7 +193,7 @@ contract ClusterShare is ShareBase, IClusterShare {
         override(ERC20, IERC20)
         returns (bool)
     {
-        // Asked first: most owners have pledged nothing, and their shares are read anyway.
+        // Check the total first: most owners have pledged nothing, and this word is read anyway.
         if (_holdings[from].shares.encumbered() != 0 && _encumbrances[from][msg.sender].amount != 0) {
             _extend();
         }
@@ -255,10 +255,10 @@ contract ClusterShare is ShareBase, IClusterShare {
         _extend();
     }
 
-    /// @dev Run the call that came in with the extension's code, and answer what it answers.
+    /// @dev Delegates the current call to the extension, and returns or reverts with its result.
     function _extend() private {
         address extension = EXTENSION;
-        // The memory is this function's to spoil: it never returns to the compiler's code.
+        // Memory can be overwritten freely: control never returns to Solidity code.
         assembly ("memory-safe") {
             let data := mload(0x40)
             calldatacopy(data, 0, calldatasize())
@@ -339,7 +339,7 @@ contract ClusterShare is ShareBase, IClusterShare {
     /// @inheritdoc IERC7943Fungible
     function canTransfer(address from, address to, uint256 amount) external view returns (bool) {
         SharesWord shares = _holdings[from].shares;
-        // The rules take nobody for an issue or a burn, which a transfer never is.
+        // The holding rules would treat the zero address as an issue or a burn.
         bool isTransfer = from != address(0) && to != address(0) && to != address(this);
         if (!isTransfer || _index.closed || amount > shares.available()) return false;
         // slither-disable-next-line unused-return

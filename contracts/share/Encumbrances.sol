@@ -7,16 +7,15 @@ import {Encumbrance} from "./interfaces/IClusterShare.sol";
 import {IClusterShareNotices} from "./interfaces/IClusterShareNotices.sol";
 import {IERC7246} from "./interfaces/IERC7246.sol";
 
-/// @notice The holders' accounts, and what of them is pledged: shares to takers, their income to payees.
-/// @dev Shares whose income is assigned earn in an account of their own, the interest of (owner, payee); the owner's
-///      account earns for the rest. Both are settled before units pass from one to the other, so that
-///      Σ units = Σ balances at any second and the stream's sums hold. Assigned ≤ encumbered ≤ balance, for each taker and in
-///      all.
+/// @notice Holders' accounts, with the shares pledged to takers and the income assigned to payees.
+/// @dev Shares with assigned income earn in a separate account, the interest of (owner, payee). The owner's account
+///      earns on the rest. Both are settled before units move between them, so Σ units = Σ balances always holds, and
+///      with it the stream's equations. Assigned ≤ encumbered ≤ balance, per taker and in total.
 abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
-    /// @notice Most takers that one owner can have at a time; bounds the work of orders and recovery.
+    /// @notice Maximum number of takers that one owner can have at a time; bounds the work of orders and recovery.
     uint256 public constant MAX_TAKERS = 8;
 
-    /// @notice The expiry that never comes.
+    /// @notice The expiry of an encumbrance that never expires.
     uint40 internal constant NEVER = type(uint40).max;
 
     /// @param units Shares of the owner whose income goes to the payee.
@@ -31,10 +30,10 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
     mapping(address owner => address[]) internal _takers;
     mapping(address owner => mapping(address taker => Encumbrance)) internal _encumbrances;
     mapping(address owner => mapping(address payee => Interest)) internal _interests;
-    /// @dev Sum of the units of an owner's interests; read only when the owner's word says that there are some.
+    /// @dev Total units of an owner's interests. Read only if the owner's ASSIGNS flag is set.
     mapping(address owner => uint256) internal _assignedUnits;
 
-    /// @dev The income word of `owner`, holding `shares`, brought to `index`.
+    /// @dev The income word of `owner`, who holds `shares`, settled up to `index`.
     function _settled(address owner, SharesWord shares, IncomeWord income, uint256 index)
         internal
         view
@@ -45,7 +44,7 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
         return income.settled(units, index);
     }
 
-    /// @dev The caller has checked that `amount` is available and that `taker` may be one.
+    /// @dev The caller has checked that `amount` is available and that `taker` has the role.
     function _encumber(address owner, address taker, uint256 amount, uint256 expiresAt) internal {
         Encumbrance storage encumbrance = _encumbrances[owner][taker];
         if (encumbrance.amount == 0) {
@@ -60,7 +59,7 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
         emit EncumbranceExtended(owner, taker, encumbrance.amount, encumbrance.expiresAt);
     }
 
-    /// @dev Give up `amount`, of at most what is encumbered; the income assigned beyond the rest returns to the owner.
+    /// @dev Releases `amount`, which must not exceed the encumbrance. Assignments above the remaining encumbrance end.
     function _release(address owner, address taker, uint256 amount) internal {
         if (amount == 0) return;
         Encumbrance storage encumbrance = _encumbrances[owner][taker];
@@ -80,7 +79,7 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
         emit IERC7246.Release(owner, taker, amount);
     }
 
-    /// @dev Give up `amount` over all takers, newest first.
+    /// @dev Releases `amount` across all takers, newest first.
     function _releaseNewest(address owner, uint256 amount) internal {
         address[] storage takers = _takers[owner];
         while (amount != 0) {
@@ -127,8 +126,8 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
         holding.income = income.with(IncomeWordLib.ASSIGNS, assigned != 0);
     }
 
-    /// @dev Hand `lost`'s encumbrances and the interests that stand on them to `replacement`, which has none. Both
-    ///      accounts are settled to `index`; their words are the caller's to write.
+    /// @dev Moves `lost`'s encumbrances and their interests to `replacement`, which must have none. The caller settles
+    ///      both accounts to `index` and writes their words.
     function _moveEncumbrances(address lost, address replacement, uint256 index) internal {
         address[] memory takers = _takers[lost];
         for (uint256 i; i < takers.length; ++i) {
@@ -152,7 +151,7 @@ abstract contract Encumbrances is RevenueStream, IClusterShareNotices {
         delete _assignedUnits[lost];
     }
 
-    /// @dev An interest that stands on several encumbrances moves whole with the first of them.
+    /// @dev An interest that spans several encumbrances moves completely with the first one.
     function _moveInterest(Interest storage from, Interest storage to, uint256 index) private {
         IncomeWord settled = from.income.settled(from.units, index);
         to.income = to.income.settled(to.units, index).plusEarned(settled.earned());

@@ -13,21 +13,21 @@ import {SharesWordLib} from "./Holding.sol";
 
 /// @notice See IEnforcement.
 contract Enforcement is IEnforcement, Authorised {
-    /// @notice How long the transfer agent alone can hold shares.
+    /// @notice How long a freeze lasts without the trustee's confirmation.
     uint256 public constant FREEZE_SECONDS = 30 days;
 
-    /// @notice For how long it then cannot.
+    /// @notice How long the transfer agent must then wait before freezing the account again.
     uint256 public constant FREEZE_COOLDOWN = 30 days;
 
     /// @notice Time from proposal to execution, in which a holder can see and contest it.
     uint256 public constant FORCED_TRANSFER_DELAY = 7 days;
     uint256 public constant RECOVERY_DELAY = 14 days;
 
-    /// @notice How long an order can be executed once it could be.
+    /// @notice How long an order stays executable after its delay.
     uint256 public constant ORDER_LIFE = 90 days;
 
-    /// @dev Of a freeze, what the share does not know; see Freeze. The amount is the share's alone, so that the two cannot
-    ///      disagree. `expiresAt` is not 0 if and only if more is frozen than `confirmed`.
+    /// @dev The parts of a Freeze that the share does not store. Only the share stores the amount, so the two cannot
+    ///      disagree. `expiresAt` is non-zero exactly when more than `confirmed` is frozen.
     struct Terms {
         uint64 confirmed;
         uint40 expiresAt;
@@ -81,7 +81,8 @@ contract Enforcement is IEnforcement, Authorised {
         IClusterShare share = _shareOf(clusterId);
         if (share.canSend(account)) revert Enforcement_NotBlocked(account);
         Terms storage terms = _terms[clusterId][account];
-        // Once: the trustee's word is the last. And what was recovered is not here any more.
+        // Only once, so that the trustee's decision to unfreeze is final. A recovered wallet has nothing left to
+        // freeze.
         if (terms.heldAsBlocked || share.successorOf(account) != address(0)) {
             revert Enforcement_HeldBefore(clusterId, account);
         }
@@ -145,7 +146,7 @@ contract Enforcement is IEnforcement, Authorised {
         emit CooldownWaived(clusterId, account, msg.sender);
     }
 
-    /// @dev Follow a freeze that falls to `amount`: what is confirmed goes last.
+    /// @dev Updates the terms when a freeze falls to `amount`. The unconfirmed part is removed first.
     function _lower(Terms storage terms, uint256 amount) private {
         if (amount < terms.confirmed) terms.confirmed = uint64(amount);
         if (terms.expiresAt != 0 && amount == terms.confirmed) {
@@ -181,7 +182,7 @@ contract Enforcement is IEnforcement, Authorised {
         returns (uint256 orderId)
     {
         if (lost == replacement) revert Enforcement_InvalidParties(lost, replacement);
-        // Only to say at once that there is none.
+        // Revert early if the cluster has no share.
         _shareOf(clusterId);
         _checkSameInvestor(lost, replacement);
         return _propose(clusterId, OrderKind.Recovery, RECOVERY_DELAY, lost, replacement, 0, reference_);
@@ -252,11 +253,11 @@ contract Enforcement is IEnforcement, Authorised {
         if (executed.amount > frozen) {
             revert Enforcement_NotFrozen(executed.owner, executed.amount, frozen);
         }
-        // Of an account that is frozen whole, whatever is left stays so.
+        // A completely frozen account stays completely frozen.
         if (frozen != SharesWordLib.ALL) {
             _lower(_terms[executed.clusterId][executed.owner], frozen - executed.amount);
         }
-        // Always true: what it refuses it reverts.
+        // The share returns true or reverts.
         // slither-disable-next-line unused-return
         share.forcedTransfer(executed.owner, executed.to, executed.amount);
     }
@@ -269,11 +270,12 @@ contract Enforcement is IEnforcement, Authorised {
         if (frozen != SharesWordLib.ALL) revert Enforcement_NotFrozen(lost, SharesWordLib.ALL, frozen);
         _moveTerms(executed.clusterId, lost, replacement);
         share.recover(lost, replacement);
-        // Last: a blocked wallet is moved by orders only, and this one has been.
+        // Block last: only orders can move a blocked wallet's shares, and this order has now moved them.
         IDENTITIES.blockWallet(lost);
     }
 
-    /// @dev The replacement will be frozen whole: what was confirmed of either stays so, the rest lapses with the later.
+    /// @dev The replacement will be completely frozen. The confirmed amounts of both wallets stay confirmed; the rest
+    ///      lapses at the later expiry.
     function _moveTerms(ClusterId clusterId, address lost, address replacement) private {
         Terms memory from = _terms[clusterId][lost];
         Terms memory to = _terms[clusterId][replacement];
@@ -313,13 +315,13 @@ contract Enforcement is IEnforcement, Authorised {
     }
 
     function _setFrozen(IClusterShare share, address account, uint256 amount) private {
-        // Always true: what it refuses it reverts.
+        // The share returns true or reverts.
         // slither-disable-next-line unused-return
         share.setFrozenTokens(account, amount);
     }
 
     function _holds(uint32 power, ClusterId clusterId) private view returns (bool isMember) {
-        // The Authority grants powers over a cluster without delay only.
+        // Cluster roles never have an execution delay.
         // slither-disable-next-line unused-return
         (isMember,) = IAuthority(authority()).hasRole(Powers.over(power, clusterId), msg.sender);
     }

@@ -18,18 +18,18 @@ import {ShareBase} from "./ShareBase.sol";
 import {TransferWords} from "./TransferWords.sol";
 
 /// @notice See IHolderDesk.
-/// @dev Holds nothing and needs no lock: a nonce is written before anything is called.
+/// @dev Holds no funds and needs no reentrancy guard: the nonce is spent before any external call.
 contract HolderDesk is IHolderDesk, EIP712 {
-    /// @notice Most clusters in one call.
+    /// @notice Maximum number of clusters in one call.
     uint256 public constant MAX_CLUSTERS = 64;
 
-    /// @notice Gas that each claim among many is given: more than twice what one takes after any silence.
+    /// @notice Gas for each claim in a batch: more than twice what a claim needs, however long the share was idle.
     uint256 public constant CLAIM_GAS = 300_000;
 
-    /// @dev A call is given at most 63/64 of what is left, and comes with a few thousand of costs of its own.
+    /// @dev A call forwards at most 63/64 of the remaining gas, and itself costs a few thousand.
     uint256 private constant GAS_BEFORE_CLAIM = CLAIM_GAS * 64 / 63 + 10_000;
 
-    /// @dev Most that is copied of what a claim reverts with.
+    /// @dev Maximum bytes copied from a claim's revert data.
     uint256 private constant MAX_REASON_BYTES = 256;
 
     bytes32 private constant CLAIM_TYPEHASH = keccak256(
@@ -92,8 +92,8 @@ contract HolderDesk is IHolderDesk, EIP712 {
         if (sum == 0) revert HolderDesk_NothingToClaim(owner);
     }
 
-    /// @dev Calls `share` with `call_`, which returns an amount. Copies a bounded part of what comes back, and gives it a
-    ///      fixed amount of gas: a failure is the share's or the stablecoin's, never for want of the caller's gas.
+    /// @dev Calls `share` with `call_`, which returns an amount. The copied return data is bounded and the gas is
+    ///      fixed. Only the share or the stablecoin can make the claim fail; the caller cannot starve it of gas.
     function _tryClaim(ClusterId clusterId, IClusterShare share, address owner, bytes memory call_)
         private
         returns (uint256 amountUsd6)
@@ -170,7 +170,7 @@ contract HolderDesk is IHolderDesk, EIP712 {
         emit AuthorizationCancelled(msg.sender, nonce);
     }
 
-    /// @dev The signature last: the dearest check. A signer that is a contract is asked by a static call.
+    /// @dev The signature is the most expensive check, so it comes last. A contract signer is queried by a static call.
     function _use(address owner, bytes32 nonce, uint256 deadline, bytes32 digest, bytes calldata signature)
         private
     {
@@ -196,7 +196,7 @@ contract HolderDesk is IHolderDesk, EIP712 {
         if (address(share) == address(0)) revert HolderDesk_NoShare(clusterId);
     }
 
-    /// @dev The share, of whom `owner` may still dispose by signature.
+    /// @dev The cluster's share. Reverts if `owner` was recovered in it, which voids the owner's signatures.
     function _shareFor(ClusterId clusterId, address owner) private view returns (IClusterShare share) {
         share = _shareOf(clusterId);
         address successor = share.successorOf(owner);
@@ -227,7 +227,7 @@ contract HolderDesk is IHolderDesk, EIP712 {
         view
         returns (bytes32)
     {
-        // All its fields are words of fixed size, which is how EIP-712 encodes them.
+        // All fields have a fixed size, so ABI encoding equals EIP-712 encoding.
         return _hashTypedDataV4(keccak256(abi.encode(ENCUMBRANCE_TYPEHASH, authorization)));
     }
 

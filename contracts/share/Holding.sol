@@ -7,8 +7,8 @@ pragma solidity 0.8.37;
 type SharesWord is uint256;
 
 /// @notice The income of one holder, in one word.
-/// @dev From the lowest bit: index 112 | earned 136 | flags 8. The same for an interest in somebody's income. `earned` counts 2⁻⁷² × 10⁻⁶ dollars, earned up to the
-///      moment when the stream's index was `index`, and not claimed.
+/// @dev From the lowest bit: index 112 | earned 136 | flags 8. Also used for an interest in assigned income. `earned`
+///      is the unclaimed income when the stream's index was `index`, in 2⁻⁷² × 10⁻⁶ dollars.
 type IncomeWord is uint256;
 
 using SharesWordLib for SharesWord global;
@@ -21,7 +21,7 @@ struct Holding {
 }
 
 library SharesWordLib {
-    /// @notice The frozen amount that stands for all, now and later, and holds income too.
+    /// @notice The frozen amount that freezes a wallet completely: current shares, future shares and income.
     uint256 internal constant ALL = type(uint64).max;
     uint256 private constant MASK = type(uint64).max;
 
@@ -71,7 +71,7 @@ library SharesWordLib {
         }
     }
 
-    /// @dev The caller has checked that as much is encumbered.
+    /// @dev The caller has checked that at least `amount` is encumbered.
     function minusEncumbered(SharesWord word, uint256 amount) internal pure returns (SharesWord) {
         unchecked {
             return SharesWord.wrap(SharesWord.unwrap(word) - (amount << 64));
@@ -112,7 +112,7 @@ library IncomeWordLib {
         return IncomeWord.wrap(on ? raw | flag : raw & ~flag);
     }
 
-    /// @dev The caller knows that all that was ever earned fits.
+    /// @dev The caller guarantees that total lifetime earnings fit the field.
     function plusEarned(IncomeWord word, uint256 amount) internal pure returns (IncomeWord) {
         unchecked {
             return IncomeWord.wrap(IncomeWord.unwrap(word) + (amount << 112));
@@ -120,8 +120,8 @@ library IncomeWordLib {
     }
 
     /// @notice The word after `balance` units have earned from the word's index to `index`.
-    /// @dev Exact: the product needs no division, so that settling often or seldom gives the same. It fits because
-    ///      balance × (index − word's index) ≤ all that streamed < 2^132.
+    /// @dev Exact: there is no division, so the result does not depend on how often the word is settled. It fits
+    ///      because balance × (index − word's index) ≤ total streamed < 2^132.
     function settled(IncomeWord word, uint256 balance, uint256 index) internal pure returns (IncomeWord) {
         uint256 raw = IncomeWord.unwrap(word);
         unchecked {

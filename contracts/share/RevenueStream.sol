@@ -2,12 +2,13 @@
 pragma solidity 0.8.37;
 
 /// @notice The revenue stream inside a share: how much one share unit has earned since the start, at any second.
-/// @dev The derivation of every width is in this folder's README. In short, with amounts in 10⁻⁶ dollars:
-///      - a rate counts 2⁻⁵² a second for all holders together; the sum of all rates fits 96 bits because no more
-///        than MAX_FUNDED_USD6 streams and no funding streams in less than STREAM_SECONDS;
-///      - the index counts 2⁻⁷² a share unit, and fits 112 bits because supply is zero or at least MIN_SUPPLY.
-///      Both divisions carry their remainder, so that nothing is ever dropped and the index at a second does not
-///      depend on how often it was looked at.
+/// @dev This folder's README derives every width. In short, with amounts in 10⁻⁶ dollars:
+///      - A rate is in units of 2⁻⁵² per second, for all holders together. The sum of all rates fits 96 bits, because
+///        at most MAX_FUNDED_USD6 streams, over at least STREAM_SECONDS.
+///      - The index is in units of 2⁻⁷² per share unit. It fits 112 bits, because the supply is zero or at least
+///        MIN_SUPPLY.
+///      Both divisions carry their remainder. Nothing is lost, and the index does not depend on how often it is
+///      updated.
 abstract contract RevenueStream {
     /// @notice Every funding streams for at least this many seconds.
     uint256 public constant STREAM_SECONDS = 1 days;
@@ -15,10 +16,10 @@ abstract contract RevenueStream {
     /// @notice Ends are rounded up to a multiple of this many seconds of stream time: at most seven are live at once.
     uint256 public constant BOUNDARY_SECONDS = 4 hours;
 
-    /// @notice Most that a share can be funded with over its life, in 10⁻⁶ dollars: 10¹² dollars.
+    /// @notice The most that a share can be funded with over its life, in 10⁻⁶ dollars: 10¹² dollars.
     uint256 public constant MAX_FUNDED_USD6 = 1e18;
 
-    /// @notice Least supply that can earn, in share units: one share. It bounds the index.
+    /// @notice Minimum supply that can earn, in share units: one share. It bounds the index.
     uint256 public constant MIN_SUPPLY = 1e6;
 
     uint256 internal constant INDEX_FRACTION_BITS = 72;
@@ -42,8 +43,8 @@ abstract contract RevenueStream {
 
     /// @param index Income of one share unit since the start.
     /// @param remainder Streamed, but too little to raise the index by one.
-    /// @param fundedUsd6 All that was ever paid in.
-    /// @param closed Whether the books are closed. Here because every transfer reads this word.
+    /// @param fundedUsd6 Total paid in.
+    /// @param closed Whether the books are closed. Stored here because every transfer reads this word.
     struct Index {
         uint112 index;
         uint64 remainder;
@@ -54,9 +55,9 @@ abstract contract RevenueStream {
     Flow internal _flow;
     Index internal _index;
 
-    /// @dev Of the live rate, the part that ends at boundary n (stream time n × BOUNDARY_SECONDS), at n % RING: two to a
-    ///      word, the even one in the lower half. Packed by hand: the compiler's own packing costs a transfer
-    ///      after a day's silence 1,600 gas more.
+    /// @dev A ring buffer. Entry n % RING is the part of the live rate that ends at boundary n (stream time n ×
+    ///      BOUNDARY_SECONDS). Each word holds two entries, the even one in the lower half. Packed by hand: with the
+    ///      compiler's packing, a transfer after an idle day costs 1,600 gas more.
     uint256[RING / 2] private _endingRates;
 
     function _endingRate(uint256 n) private view returns (uint256) {
@@ -76,10 +77,10 @@ abstract contract RevenueStream {
         }
     }
 
-    /// @dev What has streamed since the checkpoint, in 2⁻⁵² × 10⁻⁶ dollars. Each boundary crossed takes back what its
-    ///      rate would have streamed beyond it: a closed form. All live rates end within seven boundaries, so the loop
-    ///      ends there however long ago the checkpoint was.
-    /// @return streamed All of it.
+    /// @dev The amount streamed since the checkpoint, in 2⁻⁵² × 10⁻⁶ dollars. It assumes the full rate throughout, then
+    ///      subtracts the excess of each rate that has ended. All live rates end within seven boundaries, which bounds
+    ///      the loop however old the checkpoint is.
+    /// @return streamed That amount.
     /// @return endedRate The part of the rate that has ended since.
     /// @return time Now, in stream time.
     function _streamedSince(Flow memory flow)
@@ -103,7 +104,8 @@ abstract contract RevenueStream {
         }
     }
 
-    /// @dev Bring `flow` and `idx` from their checkpoint to now, in memory. While the supply is zero now is then.
+    /// @dev Advances `flow` and `idx` from their checkpoint to now, in memory. Stream time stands still while the
+    ///      supply is zero.
     /// @return endedRate The part of the rate that has ended since the checkpoint.
     function _advance(Flow memory flow, Index memory idx) private view returns (uint256 endedRate) {
         if (flow.supply == 0) return 0;
@@ -123,14 +125,14 @@ abstract contract RevenueStream {
         Flow memory flow = _flow;
         if (flow.supply == 0) return _index.index;
         (uint256 streamed,,) = _streamedSince(flow);
-        // As in `_advance`, without what only a change would write.
+        // As in `_advance`, but computes only the index.
         unchecked {
             return _index.index + ((streamed << RATE_TO_INDEX_BITS) + _index.remainder) / flow.supply;
         }
     }
 
-    /// @dev As `_advance`, and forget the rates that have ended. Needed only before the supply or a rate changes;
-    ///      otherwise it would change nothing that can be seen.
+    /// @dev Like `_advance`, and also clears the rates that have ended. Needed only before the supply or a rate
+    ///      changes; at other times it has no visible effect.
     function _checkpoint(Flow memory flow, Index memory idx) private {
         uint256 n = flow.checkpointAt / BOUNDARY_SECONDS;
         uint256 endedRate = _advance(flow, idx);
@@ -148,7 +150,7 @@ abstract contract RevenueStream {
         Index memory idx = _index;
         _checkpoint(flow, idx);
         if (flow.supply == 0) {
-            // The clock starts again. With money waiting it goes on where it stood; with none it may as well be right.
+            // Restart the clock. If money is waiting, it resumes where it stopped. Otherwise it skips the idle time.
             if (flow.ratePerSecond == 0) flow.checkpointAt = uint40(block.timestamp - flow.clockOffset);
             else flow.clockOffset = uint32(block.timestamp - flow.checkpointAt);
         }
@@ -159,12 +161,12 @@ abstract contract RevenueStream {
 
     /// @dev Stream `amountUsd6` from now on. The caller has checked supply and limit.
     /// @return endsAt The stream time at which it ends.
-    /// @return fundedUsd6 All that was ever paid in.
+    /// @return fundedUsd6 Total paid in.
     function _addToStream(uint256 amountUsd6) internal returns (uint256 endsAt, uint256 fundedUsd6) {
         Flow memory flow = _flow;
         Index memory idx = _index;
         _checkpoint(flow, idx);
-        // Within MAX_FUNDED_USD6 every width holds what is added to it; see the README.
+        // MAX_FUNDED_USD6 keeps every field from overflowing; see the README.
         unchecked {
             uint256 time = flow.checkpointAt;
             uint256 boundary = (time + STREAM_SECONDS + BOUNDARY_SECONDS - 1) / BOUNDARY_SECONDS;
@@ -197,7 +199,7 @@ abstract contract RevenueStream {
         return (idx.index, idx.remainder, unstreamed << RATE_TO_INDEX_BITS, flow.ratePerSecond);
     }
 
-    /// @dev Ends of the money that streams now, soonest first, and the rate that ends at each.
+    /// @dev The end times of the live fundings, soonest first, and the rate that ends at each.
     function _liveEnds() internal view returns (uint256[] memory ends, uint256[] memory rates) {
         Flow memory flow = _flow;
         uint256 beyond = flow.checkpointAt / BOUNDARY_SECONDS + RING;

@@ -17,12 +17,13 @@ import {IERC7943Fungible} from "./interfaces/IERC7943Fungible.sol";
 import {Encumbrances} from "./Encumbrances.sol";
 import {Holding, IncomeWord, IncomeWordLib, SharesWord} from "./Holding.sol";
 
-/// @notice What the two halves of a share's code have in common: its storage, the system around it, and how shares move.
-/// @dev Balances live in this contract's own two words a holder instead of OpenZeppelin's mapping, so that a transfer
-///      writes four slots, no more: `_update`, `balanceOf` and `totalSupply` are replaced, everything built upon them
-///      (ERC-20, permits, votes) is OpenZeppelin's. All storage is here or below, so that both halves lay it out alike.
+/// @notice The common base of ClusterShare and ShareExtension: storage, system addresses and share movements.
+/// @dev Balances are stored in two packed words per holder instead of OpenZeppelin's mapping, so a transfer writes only
+///      four slots. `_update`, `balanceOf` and `totalSupply` are overridden; ERC-20, permits and votes on top of them
+///      are OpenZeppelin's. All of a share's storage is declared here or in the base contracts, so both halves have the
+///      same layout.
 abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, ReentrancyGuardTransient, Encumbrances {
-    /// @dev Who moves shares, which decides what is asked of the sender.
+    /// @dev The party that moves shares. It determines the checks on the sender.
     enum Mover {
         Owner,
         Taker,
@@ -63,11 +64,11 @@ abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, Reentrancy
 
     /// @dev Settles and moves. Calls the holding rules and, on closed books, the capital book; moves no stablecoin.
     function _move(address from, address to, uint256 amount, Mover mover) internal {
-        // Read before the supply changes: what then moves the index is the carried remainder, and belongs to those who
-        // hold after the change.
+        // Read before the supply changes. Afterwards the carried remainder can raise the index, and that income belongs
+        // to the holders after the change.
         uint256 index = _currentIndex();
         if (_index.closed) _settleCapital(from, to, mover);
-        // The share itself could never hand on what it earned, whoever admits it.
+        // Even if attested, the share contract could never pass on the income that it earned.
         if (to == address(this)) revert IERC7943Fungible.ERC7943CannotReceive(to);
         Holding storage sender = _holdings[from];
         Holding storage receiver = _holdings[to];
@@ -75,7 +76,7 @@ abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, Reentrancy
         if (from != address(0)) {
             shares = sender.shares;
             if (amount > shares.balance()) revert ERC20InsufficientBalance(from, shares.balance(), amount);
-            // Of what a taker or an order moves, more was checked before.
+            // Moves by takers and orders have already passed their own checks.
             if (mover == Mover.Owner) _checkAvailable(from, shares, amount);
         }
         IDENTITIES.beforeMove(
@@ -93,7 +94,7 @@ abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, Reentrancy
         if (to == address(0)) {
             _setStreamSupply(totalSupply() - amount);
         } else {
-            // Read after the sender was written: the two may be one.
+            // Read after writing the sender, which may be the same account.
             shares = receiver.shares;
             IncomeWord income = _settled(to, shares, receiver.income, index);
             receiver.income = income;
@@ -101,13 +102,14 @@ abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, Reentrancy
             flags |= IncomeWord.unwrap(income);
         }
         emit Transfer(from, to, amount);
-        // Two reads saved where neither side delegates; minting and burning also move the votes' total supply.
+        // Skipping this saves two reads if neither side delegates. Minting and burning must update the votes' total
+        // supply.
         if (from == address(0) || to == address(0) || flags & IncomeWordLib.DELEGATED != 0) {
             _transferVotingUnits(from, to, amount);
         }
     }
 
-    /// @dev What is frozen is said first: it outranks what is encumbered.
+    /// @dev A freeze has priority over an encumbrance, so it is reported first.
     function _checkAvailable(address owner, SharesWord shares, uint256 amount) internal pure {
         uint256 available = shares.available();
         if (amount <= available) return;
@@ -125,7 +127,7 @@ abstract contract ShareBase is ERC20, ERC20Permit, Votes, Authorised, Reentrancy
     }
 
     /// @inheritdoc ERC20
-    /// @dev None of a recovered wallet, whatever it allowed before or signs afterwards.
+    /// @dev Always 0 for a recovered wallet, whatever it approved before or signs afterwards.
     function allowance(address owner, address spender) public view override returns (uint256) {
         if (_holdings[owner].income.has(IncomeWordLib.RECOVERED)) return 0;
         return super.allowance(owner, spender);

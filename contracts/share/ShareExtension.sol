@@ -13,10 +13,10 @@ import {IERC7943Fungible} from "./interfaces/IERC7943Fungible.sol";
 import {Holding, IncomeWord, IncomeWordLib, SharesWord, SharesWordLib} from "./Holding.sol";
 import {ShareBase} from "./ShareBase.sol";
 
-/// @notice The half of a share's code that is used seldom: encumbrances, orders, the end. It is deployed once; every
-///         ClusterShare runs it on its own storage (EIP-170 allows no contract that is large enough for both halves).
-/// @dev Runs by delegatecall alone: `address(this)` is the share, and what is immutable here is of the whole system and
-///      the same for all shares, which take it from here. Nothing here can be replaced.
+/// @notice The rarely used half of a share's code: encumbrances, orders and closing the books. It is deployed once, and
+///         every ClusterShare runs it on its own storage. Both halves together would exceed EIP-170's size limit.
+/// @dev Runs only by delegatecall, so `address(this)` is the share. The immutables are system-wide, and every share
+///      copies them from here. The extension cannot be replaced.
 contract ShareExtension is ShareBase {
     /// @dev Kept for the shares' constructors.
     ShareSystem private _system;
@@ -46,7 +46,7 @@ contract ShareExtension is ShareBase {
         _;
     }
 
-    /// @notice The system around every share that runs this code.
+    /// @notice The system's contracts, the same for every share that runs this code.
     function system() external view returns (ShareSystem memory) {
         return _system;
     }
@@ -90,7 +90,7 @@ contract ShareExtension is ShareBase {
     /// @dev See IClusterShare.
     function assignIncome(address taker, uint256 units, address payee) external {
         _checkMaySend(msg.sender);
-        // Whoever has the key of a lost wallet could give its income away before it is recovered.
+        // Otherwise a thief with a lost wallet's key could assign its income away before the recovery.
         if (_holdings[msg.sender].shares.frozen() == SharesWordLib.ALL) {
             revert ClusterShare_IncomeFrozen(msg.sender);
         }
@@ -111,7 +111,7 @@ contract ShareExtension is ShareBase {
     }
 
     /// @notice A taker delivers what was encumbered to it, or takes more by its allowance.
-    /// @dev The share comes here only for takers; everybody else's transfers are its own.
+    /// @dev The share delegates here only for takers. It handles all other transfers itself.
     function transferFrom(address from, address to, uint256 amount) public override returns (bool) {
         if (to == address(0)) revert ERC20InvalidReceiver(to);
         _checkEncumbrancer(msg.sender);
@@ -128,8 +128,9 @@ contract ShareExtension is ShareBase {
         return true;
     }
 
-    /// @dev What is not `spent` from the taker's encumbrance must be available. Where a freeze reaches into encumbrances it
-    ///      does so as an order would, newest first: a taker can deliver what that would leave it, whoever comes first.
+    /// @dev The part of `amount` above `spent`, the taker's encumbrance, must be available. A freeze that overlaps
+    ///      encumbrances reduces them newest first, as an order would. Each taker can deliver only its remainder,
+    ///      whichever taker calls first.
     function _checkDelivery(address owner, uint256 amount, uint256 spent) private view {
         SharesWord shares = _holdings[owner].shares;
         uint256 balance = shares.balance();
@@ -158,7 +159,7 @@ contract ShareExtension is ShareBase {
     function _pledge(address owner, address taker, uint256 amount, uint256 expiresAt) private {
         if (amount == 0) revert ClusterShare_ZeroEncumbrance();
         _checkMaySend(owner);
-        // What is over is not pledged again by what is new.
+        // A new pledge must not revive an expired one.
         if (block.timestamp >= _encumbrances[owner][taker].expiresAt) {
             _release(owner, taker, _encumbrances[owner][taker].amount);
         }
@@ -169,14 +170,14 @@ contract ShareExtension is ShareBase {
         _encumber(owner, taker, amount, expiresAt);
     }
 
-    /// @dev A blocked wallet is not its investor's any more: what it pledged could not be delivered, and whom it assigned
-    ///      income to would keep it after a recovery.
+    /// @dev The investor no longer controls a blocked wallet. Its pledges could not be delivered, and its assignments
+    ///      of income would survive the recovery.
     function _checkMaySend(address owner) private view {
         if (!IDENTITIES.canSend(owner)) revert IERC7943Fungible.ERC7943CannotSend(owner);
     }
 
     function _checkEncumbrancer(address taker) private view {
-        // A delay of the role is one of calls that the Authority guards; none of the share's is.
+        // A role's execution delay applies only to `restricted` functions, and the share has none.
         // slither-disable-next-line unused-return
         (bool isTaker,) = IAuthority(authority()).hasRole(Powers.ENCUMBRANCER_ROLE, taker);
         if (!isTaker) revert ClusterShare_NotAnEncumbrancer(taker);
@@ -253,7 +254,7 @@ contract ShareExtension is ShareBase {
         emit IERC7943Fungible.Frozen(lost, 0);
         _setFrozen(replacement, SharesWordLib.ALL);
         emit HolderRecovered(lost, replacement, balance, encumbered, earned);
-        // Without units by now: it is the delegate's name alone that goes.
+        // The votes have already moved. This only clears the delegate.
         if (from.income.has(IncomeWordLib.DELEGATED)) super._delegate(lost, address(0));
     }
 

@@ -6,8 +6,8 @@ import {IHoldingRules, Refusal} from "../compliance/interfaces/IHoldingRules.sol
 import {AccountState, IClusterShare} from "./interfaces/IClusterShare.sol";
 
 /// @notice Why shares cannot be sent, in words that a wallet can show.
-/// @dev Asks in the order in which `transfer` refuses, except that what concerns the receiver's address comes before
-///      amounts: it holds for every amount.
+/// @dev Checks in the same order as `transfer`, except that the receiver's address is checked before the amount, since
+///      it rules out every amount.
 library TransferWords {
     using Strings for uint256;
 
@@ -125,15 +125,15 @@ library TransferWords {
     /// @notice `units` as shares with their six decimals, e.g. "12.500000".
     function inShares(uint256 units) internal pure returns (string memory) {
         bytes memory decimals = bytes((SHARE + units % SHARE).toString());
-        // In place of the 1 that kept the leading zeros.
+        // Replace the leading 1, which only preserved the zeros after it.
         decimals[0] = ".";
         return string.concat((units / SHARE).toString(), string(decimals));
     }
 
     /// @notice The UTC date of a Unix second, e.g. "2027-01-31"; the proleptic Gregorian calendar.
     function inDate(uint256 timestamp) internal pure returns (string memory) {
-        // Years are counted from 1 March of year 0, so that a leap day is the last of its year: 719,468 days before 1970.
-        // An era is the 146,097 days after which the calendar repeats, 400 years.
+        // Years are counted from 1 March of year 0, so that a leap day is the last of its year: 719,468 days before
+        // 1970. An era is the 146,097 days after which the calendar repeats, 400 years.
         uint256 day = timestamp / 1 days + 719_468;
         uint256 ofEra = day % 146_097;
         uint256 yearOfEra = (ofEra - ofEra / 1460 + ofEra / 36_524 - ofEra / 146_096) / 365;

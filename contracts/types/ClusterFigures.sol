@@ -16,7 +16,7 @@ import {ClusterId} from "./ClusterId.sol";
 ///      | 63-32   | busyGpuSeconds          | technical utilisation × seconds                |
 ///      | 31-0    | billableGpuSeconds      | of those, seconds worked for a paying customer |
 ///
-///      32 bits hold an epoch of one hour of 1,193,046 GPUs.
+///      32 bits hold one epoch (an hour) of 1,193,046 GPUs.
 type ClusterFigures is uint256;
 
 using ClusterFiguresLib for ClusterFigures global;
@@ -46,8 +46,8 @@ library ClusterFiguresLib {
         return uint32(ClusterFigures.unwrap(figures));
     }
 
-    /// @notice Whether the figures can be true of any cluster: billable ≤ busy ≤ available ≤ contracted, a
-    ///         cluster is named and the unused bits are zero.
+    /// @notice Whether the figures are consistent: billable ≤ busy ≤ available ≤ contracted, the cluster id is not 0,
+    ///         and the unused bits are zero.
     function isCoherent(ClusterFigures figures) internal pure returns (bool) {
         uint256 word = ClusterFigures.unwrap(figures);
         uint256 id = word >> 160;
@@ -55,8 +55,8 @@ library ClusterFiguresLib {
         uint256 available = uint32(word >> 64);
         uint256 busy = uint32(word >> 32);
         uint256 billable = uint32(word);
-        // A difference of 32-bit numbers that is negative, and nothing else, reaches above bit 31; so does an
-        // id of more than 32 bits, and 0 − 1.
+        // A difference of 32-bit numbers sets bits above bit 31 only if it is negative. An id wider than 32 bits sets
+        // them too, and so does `id - 1` for id 0.
         unchecked {
             return
                 ((contracted - available) | (available - busy) | (busy - billable) | id | (id - 1)) >> 32 == 0;
@@ -68,7 +68,7 @@ library ClusterFiguresLib {
         return ClusterFigures.wrap(ClusterFigures.unwrap(figures) & ~(uint256(type(uint32).max) << 128));
     }
 
-    /// @notice What an epoch without samples counts: contracted time, and nothing that happened in it.
+    /// @notice The figures of an epoch without samples: contracted time is kept, all measurements are zero.
     function silence(ClusterFigures figures) internal pure returns (ClusterFigures) {
         uint256 kept = uint256(type(uint32).max) << 160 | uint256(type(uint32).max) << 96;
         return ClusterFigures.wrap(ClusterFigures.unwrap(figures) & kept);

@@ -3,9 +3,9 @@ pragma solidity 0.8.37;
 
 /// @notice One GPU under contract: a leaf under the `gpuSetRoot` of its cluster's specification.
 /// @param gpuId keccak256 of the GPU's UUID.
-/// @param agent Whose signature speaks for it.
+/// @param agent The account that signs the GPU's samples.
 /// @param fromMs First Unix millisecond in service.
-/// @param untilMs First Unix millisecond no longer in service; 2^64 − 1 while it is.
+/// @param untilMs First Unix millisecond out of service; 2^64 − 1 while the GPU is in service.
 /// @param sampleIntervalMs Agreed sampling period in milliseconds.
 struct GpuRecord {
     bytes32 gpuId;
@@ -18,7 +18,7 @@ struct GpuRecord {
 using GpuRecordLib for GpuRecord global;
 
 library GpuRecordLib {
-    /// @notice The leaf of OpenZeppelin's standard Merkle tree for it: keccak256(keccak256(abi.encode(gpu))).
+    /// @notice The GPU's leaf in OpenZeppelin's standard Merkle tree: keccak256(keccak256(abi.encode(gpu))).
     function leaf(GpuRecord calldata gpu) internal pure returns (bytes32) {
         return keccak256(bytes.concat(keccak256(abi.encode(gpu))));
     }

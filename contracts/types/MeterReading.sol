@@ -3,10 +3,10 @@ pragma solidity 0.8.37;
 
 import {ClusterFigures} from "./ClusterFigures.sol";
 
-/// @notice What a cluster's meters show: totals since it went live. Consumers take differences, so that no epoch
-///         is counted twice or missed. One slot.
+/// @notice A cluster's totals since it went live. Consumers subtract two readings, so no epoch is counted twice or
+///         missed. One slot.
 /// @param epoch Last Final epoch; 0 if there is none.
-/// @param energyWh Watt-hours drawn by the GPUs, before PUE. Epochs reported after their grace add none.
+/// @param energyWh Watt-hours drawn by the GPUs, before PUE. Epochs reported after their grace period add none.
 /// @param contractedGpuSeconds Registered GPUs × seconds in service.
 /// @param availableGpuSeconds Of those, seconds in which the GPU was healthy.
 /// @param billableGpuSeconds Of those, seconds worked for paying customers.
@@ -29,8 +29,8 @@ struct MeterReading {
 ///      | 111-56  | availableGpuSeconds  | GPU-seconds        |
 ///      | 55-0    | billableGpuSeconds   | GPU-seconds        |
 ///
-///      56 bits hold the largest 32-bit figure of each of 2^24 epochs. Epochs are counted once each and only when
-///      they are over, and there are 2^24 of them between 1970 and the year 3883: no sum reaches its neighbour.
+///      56 bits hold the sum of 2^24 figures of 32 bits. Each epoch is counted once, after it ends, and 2^24 epochs
+///      last from 1970 to the year 3883. No sum can therefore overflow into the next field.
 type PackedReading is uint256;
 
 using PackedReadingLib for PackedReading global;

@@ -5,7 +5,7 @@ pragma solidity 0.8.37;
 /// @param gpuId keccak256 of the GPU's UUID.
 /// @param atMs When, in Unix milliseconds.
 /// @param busyBps Share of time the GPU was busy, 0 to 10,000.
-/// @param billableBps The part of it that worked for customers, 0 to busyBps.
+/// @param billableBps The part of `busyBps` spent working for customers, 0 to `busyBps`.
 /// @param energyMj Cumulative counter in millijoules.
 /// @param xid The driver's last error; 0 for none.
 struct Sample {
@@ -20,7 +20,7 @@ struct Sample {
 using SampleLib for Sample global;
 
 library SampleLib {
-    /// @notice The leaf of OpenZeppelin's standard Merkle tree for it: keccak256(keccak256(abi.encode(sample))).
+    /// @notice The sample's leaf in OpenZeppelin's standard Merkle tree: keccak256(keccak256(abi.encode(sample))).
     function leaf(Sample calldata sample) internal pure returns (bytes32) {
         return keccak256(bytes.concat(keccak256(abi.encode(sample))));
     }

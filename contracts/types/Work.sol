@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import {ClusterId} from "./ClusterId.sol";
 import {ModelId} from "./ModelId.sol";
 
-/// @notice What income is for: what a cluster did with a model.
+/// @notice The source of income: a cluster and the model that it ran.
 /// @param modelId A registered model, whose owner gets a royalty; 0 if nobody does.
 struct Work {
     ClusterId clusterId;

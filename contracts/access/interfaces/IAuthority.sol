@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import {IAccessManager} from "@openzeppelin/contracts/access/manager/IAccessManager.sol";
 
 /// @title Authority
-/// @notice Who may do what: OpenZeppelin's AccessManager, with the powers of `Powers.sol`.
+/// @notice Access control: OpenZeppelin's AccessManager with the roles of `Powers.sol`.
 ///
 ///         | role                    | granted and revoked by            |
 ///         |-------------------------|-----------------------------------|
@@ -17,6 +17,6 @@ interface IAuthority is IAccessManager {
     /// @notice The admin of a cluster's role follows from its id and cannot be set.
     error Authority_AdminIsDerived(uint64 roleId);
 
-    /// @notice A power over a cluster acts at once; `executionDelay` must be 0.
+    /// @notice Cluster roles cannot have an execution delay; `executionDelay` must be 0.
     error Authority_DelayOnClusterRole(uint64 roleId, uint32 executionDelay);
 }

@@ -3,13 +3,13 @@ pragma solidity 0.8.37;
 
 import {IMoveRefusals} from "./IMoveRefusals.sol";
 
-/// @notice What one share asks of its holders. Limits count investors, over all their wallets; 0 is no limit.
-/// @param minHolding Least that an investor may hold unless it is nothing, in the share's smallest unit. Nobody is
-///        kept from selling all they have in a wallet that is their only one.
-/// @param maxHolding Most that one investor may hold, in the share's smallest unit.
-/// @param maxHolders Most investors that may hold at a time.
+/// @notice A share's holding limits. They apply per investor, across all of the investor's wallets. 0 means no limit.
+/// @param minHolding Minimum non-zero holding, in the share's smallest unit. It never prevents an investor with one
+///        wallet from selling everything.
+/// @param maxHolding The most that one investor may hold, in the share's smallest unit.
+/// @param maxHolders Maximum number of investors that may hold at a time.
 /// @param lockedUntilDay Day (Unix time / 86,400) from whose start investors of class 1, 2 and 3 may send.
-/// @param excludesCountries Whether `isCountryExcluded` is asked for a receiver.
+/// @param excludesCountries Whether receivers are checked against `isCountryExcluded`.
 struct HoldingLimits {
     uint64 minHolding;
     uint64 maxHolding;
@@ -33,11 +33,11 @@ enum Refusal {
 }
 
 /// @title HoldingRules
-/// @notice Limits of one share on who holds how much of it, kept by share address: a share is asked about itself
-///         alone, and nobody else can move its count of holders.
-/// @dev A change that may keep somebody from what they may do today acts after RULES_NOTICE_SECONDS, so that a holder
-///      can see it and leave; while nothing is issued, and when it only loosens, at once. A lock-up is never put on
-///      or made longer while shares exist.
+/// @notice Limits who can hold a share, and how much. Rules are keyed by the share's address. A share can affect only
+///         its own entry, and no other account can change its holder count.
+/// @dev A change that tightens the rules takes effect after RULES_NOTICE_SECONDS, so that holders have time to sell. A
+///      change applies at once if it only loosens them, or if no shares are issued. Lock-ups cannot be added or
+///      extended while shares exist.
 interface IHoldingRules is IMoveRefusals {
     /// @notice `limits` will be in force for `share` from `fromAt`.
     event LimitsScheduled(
@@ -59,38 +59,38 @@ interface IHoldingRules is IMoveRefusals {
     /// @notice ERC-7943: `account` may not send, or may not receive.
     error ERC7943CannotSend(address account);
     error ERC7943CannotReceive(address account);
-    /// @notice A lock-up of class `investorClass` would end on day `day`, later than on `limit`, with shares issued.
+    /// @notice Shares are issued, so the lock-up of `investorClass` cannot be extended from day `limit` to `day`.
     error HoldingRules_LockExtended(uint8 investorClass, uint256 day, uint256 limit);
     /// @notice `minimum` is above `maximum`.
     error HoldingRules_LimitsCross(uint256 minimum, uint256 maximum);
     error HoldingRules_CountryOutOfRange(uint16 country, uint16 limit);
     error HoldingRules_NothingScheduled(address share);
-    /// @notice The scheduled change acts from `fromAt`.
+    /// @notice The scheduled change can be applied from `fromAt`.
     error HoldingRules_TooEarly(uint256 fromAt);
 
-    /// @notice Put `limits` in force for `share`: at once if that only loosens or nothing is issued, after
-    ///         RULES_NOTICE_SECONDS otherwise, by `applyRules`. Replaces the limits that were scheduled. For the ISSUER of the
-    ///         share's cluster. The holders are counted from the first issue on, whether limited or not.
+    /// @notice Set the limits of `share`, replacing any scheduled ones. They apply at once if they only loosen the
+    ///         rules or no shares are issued. Otherwise `applyRules` applies them after RULES_NOTICE_SECONDS. Caller:
+    ///         the ISSUER of the share's cluster. Holders are counted from the first issue, even without a limit.
     function scheduleLimits(address share, HoldingLimits calldata limits) external;
 
-    /// @notice Exclude receivers of `countries` (ISO 3166-1 numeric) after RULES_NOTICE_SECONDS (at once while nothing is
-    ///         issued), or admit them again at once. Replaces the countries that were scheduled. For the ISSUER of the
-    ///         share's cluster.
+    /// @notice Exclude receivers of `countries` (ISO 3166-1 numeric) after RULES_NOTICE_SECONDS (at once while nothing
+    ///         is issued), or admit them again at once. Replaces the countries that were scheduled. Caller: the ISSUER
+    ///         of the share's cluster.
     function scheduleCountries(address share, uint16[] calldata countries, bool excluded) external;
 
-    /// @notice Put in force what was scheduled, limits and countries, as far as its notice is over. Open to all.
+    /// @notice Apply the scheduled limits and country exclusions whose notice period has ended. Anyone can call.
     function applyRules(address share) external;
 
-    /// @notice Withdraw all that was scheduled for `share`. For the ISSUER of the share's cluster.
+    /// @notice Withdraw all that was scheduled for `share`. Caller: the ISSUER of the share's cluster.
     function withdrawRules(address share) external;
 
     /// @notice Check a move of the caller's shares and count its holders; called by a share before its balances change.
     /// @param from Sender; the zero address when shares are issued.
     /// @param to Receiver; the zero address when shares are burnt.
-    /// @param amount What moves, in the share's smallest unit.
+    /// @param amount The amount, in the share's smallest unit.
     /// @param fromBalance Balance of the sender before.
     /// @param toBalance Balance of the receiver before.
-    /// @param forced Whether an order moves the shares: then nothing is asked of the sender.
+    /// @param forced Whether a legal order moves the shares. If so, the sender is not checked.
     function beforeMove(
         address from,
         address to,
@@ -100,8 +100,8 @@ interface IHoldingRules is IMoveRefusals {
         bool forced
     ) external;
 
-    /// @notice Why `beforeMove` would refuse an unforced move of `share` now, and the value that is in the way: the
-    ///         second until which the sender is locked, the country, the limit, or 0.
+    /// @notice Why `beforeMove` would reject an unforced move of `share` now. Depending on the refusal, `limit` is the
+    ///         end of the lock-up (a Unix second), the country, the violated limit, or 0.
     function refusalOf(
         address share,
         address from,
@@ -114,7 +114,8 @@ interface IHoldingRules is IMoveRefusals {
     /// @notice Whether `wallet` may send any share: it was not blocked.
     function canSend(address wallet) external view returns (bool);
 
-    /// @notice Whether `wallet` may receive some share at this second: it is attested and not blocked. One storage read.
+    /// @notice Whether `wallet` may receive some share at this second: it is attested and not blocked. One storage
+    ///         read.
     function canReceive(address wallet) external view returns (bool);
 
     function limitsOf(address share) external view returns (HoldingLimits memory);
@@ -136,7 +137,7 @@ interface IHoldingRules is IMoveRefusals {
 
     function isCountryExcluded(address share, uint16 country) external view returns (bool);
 
-    /// @notice What the investor of `wallet` holds of `share` over all their wallets; of a wallet that was never
-    ///         attested its own balance.
+    /// @notice The balance of `share` across all wallets of `wallet`'s investor. For a wallet that was never attested,
+    ///         its own balance.
     function investorHolding(address share, address wallet) external view returns (uint256);
 }

@@ -2,7 +2,7 @@
 pragma solidity 0.8.37;
 
 /// @title IMoveRefusals
-/// @notice Why a share's limits refuse a move. Apart, so that a share can name what comes through it.
+/// @notice The holding rules' errors for rejected moves. A separate interface, so that a share's ABI can include them.
 interface IMoveRefusals {
     /// @notice `account`'s class may not send before `untilAt`.
     error HoldingRules_Locked(address account, uint8 investorClass, uint256 untilAt);

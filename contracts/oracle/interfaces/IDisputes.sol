@@ -7,11 +7,11 @@ import {GpuRecord} from "../../types/GpuRecord.sol";
 import {Sample} from "../../types/Sample.sol";
 import {SignedReport} from "./IReporterRegistry.sol";
 
-/// @notice How far a dispute is.
+/// @notice The state of a dispute.
 /// @param None Nobody disputed the figures.
-/// @param Open Somebody with a bond says that they are wrong; the arbiter is to say.
-/// @param Refuted The chain itself has seen that they are wrong; the arbiter is to say what is counted instead.
-/// @param Settled It is said what is counted.
+/// @param Open A challenger has posted a bond; the arbiter must rule.
+/// @param Refuted The figures were proved wrong on chain; the arbiter must supply the right ones.
+/// @param Settled The figures to count are decided.
 enum DisputeState {
     None,
     Open,
@@ -20,12 +20,12 @@ enum DisputeState {
 }
 
 /// @notice The dispute of one cluster's figures in one epoch. Three slots.
-/// @param challenger Who disputes them, and is rewarded.
-/// @param deadlineAt Unix second from which the arbiter can no longer say.
-/// @param state How far it is.
-/// @param blamed Whether the figures were wrong by the fault of who signed them. Only once it is settled.
-/// @param bonded Whether the challenger's bond is in it.
-/// @param late Whether the figures came after their grace, so that they have no energy.
+/// @param challenger The account that disputes the figures and receives any reward.
+/// @param deadlineAt Unix second from which the arbiter can no longer rule.
+/// @param state The state of the dispute.
+/// @param blamed Whether the signers are at fault for wrong figures. Set when the dispute is settled.
+/// @param bonded Whether the dispute holds the challenger's bond.
+/// @param late Whether the figures came after their grace period, so that they have no energy.
 /// @param root The report that the figures were posted with.
 /// @param figures The figures that are disputed, as they would have been counted.
 struct Dispute {
@@ -39,7 +39,8 @@ struct Dispute {
     ClusterFigures figures;
 }
 
-/// @notice Two samples of one GPU, and what they are part of: that it drew more than the whole cluster is said to have.
+/// @notice Two samples with Merkle proofs, showing that one GPU drew more energy than was reported for the whole
+///         cluster.
 /// @param sampleRoot Root of the cluster's samples of the epoch.
 /// @param figuresProof From the figures' leaf to the report's root, as for `MetricsOracle.verifyFigures`.
 /// @param gpu The GPU as it is registered.
@@ -60,19 +61,19 @@ struct EnergyEvidence {
 }
 
 /// @title Disputes
-/// @notice Posted figures that somebody says are wrong: they are not counted until it is settled what is.
-/// @dev Within the dispute window anybody can
-///      - `challenge` figures with a bond of CHALLENGE_BOND_USD6 and a statement, which the arbiter decides on, or
-///      - refute them by evidence that the chain checks itself, for which no bond is needed, now or when they are
-///        challenged already.
+/// @notice Handles disputes over Posted figures. Disputed figures are not counted until the dispute is settled.
+/// @dev Within the dispute window anyone can
+///      - `challenge` figures with a bond of CHALLENGE_BOND_USD6 and a statement, for the arbiter to decide, or
+///      - refute them with evidence that is checked on chain. This needs no bond, and also works on figures that are
+///        already challenged.
 ///
-///      The ARBITER_ROLE has ARBITRATION_SECONDS to say what is counted: the same (the challenger loses the bond to the
-///      treasury) or something else (the bond is given back), and whether whoever signed is to blame. Figures that were
-///      refuted cannot be confirmed, and their signers are to blame. Without a ruling, challenged figures are counted as
-///      they were posted, refuted ones as an epoch without samples, and the bond is given back.
+///      The ARBITER_ROLE has ARBITRATION_SECONDS to rule. If it upholds the figures, the challenger's bond goes to the
+///      treasury. If it replaces them, the bond is returned, and the arbiter decides whether the signers are to blame.
+///      Refuted figures cannot be upheld, and their signers are always to blame. Without a ruling the bond is returned;
+///      challenged figures count as posted, and refuted ones as an epoch without samples.
 ///
-///      Signers that are to blame lose PENALTY_USD6 each of their bonds in the ReporterRegistry to whoever challenged
-///      (half) and to the treasury. All payments are pulled. Nothing that streams to holders waits for any of this.
+///      Each signer who is to blame loses PENALTY_USD6 of its bond in the ReporterRegistry, half to the challenger and
+///      half to the treasury. All payouts are pull payments. Disputes never delay the holders' stream.
 interface IDisputes {
     /// @notice `challenger` says that `figures` are wrong, and why. The arbiter has until `deadlineAt`.
     event Challenged(
@@ -93,7 +94,7 @@ interface IDisputes {
         ClusterFigures figures,
         uint40 deadlineAt
     );
-    /// @notice `counted` is what is counted in the place of `figures`; `byArbiter` is false if the deadline passed.
+    /// @notice `counted` replaces `figures`. `byArbiter` is false if the deadline passed without a ruling.
     event DisputeSettled(
         ClusterId indexed clusterId,
         uint32 indexed epoch,
@@ -111,15 +112,15 @@ interface IDisputes {
     error Disputes_UnsupportedStablecoin(address stablecoin, uint8 decimals, uint8 supported);
     error Disputes_ZeroAddress();
     error Disputes_StatementLength(uint256 length, uint256 minimum, uint256 maximum);
-    /// @notice There was a dispute of these figures already: each is settled once.
+    /// @notice These figures were already disputed. They can be disputed only once.
     error Disputes_Disputed(ClusterId clusterId, uint32 epoch, DisputeState state);
-    /// @notice The dispute is in no state for this.
+    /// @notice The dispute does not exist or is already settled.
     error Disputes_NotOpen(ClusterId clusterId, uint32 epoch, DisputeState state);
     /// @notice The dispute is about the report with root `disputed`.
     error Disputes_OtherReport(bytes32 root, bytes32 disputed);
     /// @notice The root does not bind these figures to this proof.
     error Disputes_NotBound(bytes32 root, ClusterFigures figures);
-    /// @notice The root binds the very figures that were posted.
+    /// @notice The proof shows no difference from the posted figures.
     error Disputes_SameFigures(ClusterFigures figures);
     /// @notice The energy that is counted is no more than the hardware can draw.
     error Disputes_WithinHardware(uint256 energyWh, uint256 limitWh);
@@ -127,22 +128,22 @@ interface IDisputes {
     error Disputes_NotRegistered(bytes32 gpuId, bytes32 gpuSetRoot);
     /// @notice The sample is not under the cluster's sample root.
     error Disputes_NotASample(bytes32 gpuId, uint64 atMs);
-    /// @notice The samples are not two of the GPU, one after the other, in service and in the epoch [startMs, endMs).
+    /// @notice Both samples must be from the GPU, in time order, in service, and within the epoch [startMs, endMs).
     error Disputes_SamplesMisfit(uint64 firstMs, uint64 secondMs, uint256 startMs, uint256 endMs);
-    /// @notice Energy of the epoch does not count, or no less is counted than what the samples show.
+    /// @notice The posted energy is at least what the samples show, or the epoch's energy has lapsed.
     error Disputes_EnergyAgrees(uint256 energyWh, uint256 shownWh);
     error Disputes_DeadlineOver(uint256 deadlineAt);
     error Disputes_DeadlineNotOver(uint256 deadlineAt);
-    /// @notice The chain has seen that these figures are wrong: they cannot be confirmed.
+    /// @notice These figures were refuted on chain and cannot be upheld.
     error Disputes_Refuted(ClusterFigures figures);
-    /// @notice The registered hardware cannot do in an hour what was ruled: `field` is `value`.
+    /// @notice The ruling's `field` is `value`, more than the registered hardware can do in an hour.
     error Disputes_BeyondHardware(string field, uint256 value, uint256 limit);
-    /// @notice Figures that stand are nobody's fault.
+    /// @notice Signers cannot be blamed for figures that are upheld.
     error Disputes_NothingToBlame(ClusterFigures figures);
     error Disputes_NotBlamed(ClusterId clusterId, uint32 epoch);
     /// @notice `index` is not below the number of figures in the report.
     error Disputes_NoSuchFigures(uint256 index, uint256 count);
-    /// @notice The report that was signed is not the disputed one, or its figures at `index` are others.
+    /// @notice The signed report is not the disputed one, or has different figures at `index`.
     error Disputes_OtherFigures(uint256 index, ClusterFigures disputed);
     error Disputes_BadSignature();
     error Disputes_PenalisedBefore(address signer);
@@ -150,12 +151,12 @@ interface IDisputes {
     error Disputes_Short(uint256 amountUsd6, uint256 receivedUsd6);
     error Disputes_NothingOwed(address account);
 
-    /// @notice Say that Posted figures are wrong, with a bond of CHALLENGE_BOND_USD6, which the caller approved.
+    /// @notice Challenge Posted figures. The caller must have approved the bond, CHALLENGE_BOND_USD6.
     /// @param root The report that they were posted with.
     /// @param statement What is wrong and where the evidence is, 1 to 1,000 bytes.
     function challenge(bytes32 root, ClusterId clusterId, uint32 epoch, string calldata statement) external;
 
-    /// @notice Show that the report's own root binds other figures to the cluster than were posted.
+    /// @notice Prove that the report's root commits to different figures for the cluster than the posted ones.
     function refuteByRoot(
         bytes32 root,
         ClusterId clusterId,
@@ -169,32 +170,33 @@ interface IDisputes {
     ///         energyWh × 3,600 > (contractedGpuSeconds + 1) × gpuMaxPowerWatts.
     function refuteByHardware(bytes32 root, ClusterId clusterId, uint32 epoch) external;
 
-    /// @notice Show that less energy was posted than one GPU drew between two samples, both at most capped by the
-    ///         hardware: energyWh < ⌊min(Δ mJ, contractedGpuSeconds × 1,000 × gpuMaxPowerWatts) / 3,600,000⌋.
+    /// @notice Prove that the posted energy is less than one GPU drew between two samples, capped at the hardware's
+    ///         maximum:
+    ///         energyWh < ⌊min(Δ mJ, contractedGpuSeconds × 1,000 × gpuMaxPowerWatts) / 3,600,000⌋.
     function refuteByEnergy(bytes32 root, ClusterId clusterId, uint32 epoch, EnergyEvidence calldata evidence)
         external;
 
-    /// @notice Say what is counted. For the ARBITER_ROLE, before the deadline.
-    /// @param counted The same figures or others, coherent and of the cluster; others of no more energy and contracted
-    ///        time than the registered hardware has in an hour. Energy that came late is left out.
-    /// @param blamed Whether whoever signed the disputed ones is to blame, if they do not stand.
+    /// @notice Decide which figures count, before the deadline. Caller: the ARBITER_ROLE.
+    /// @param counted The posted figures, or coherent replacements for the same cluster. Replacements cannot exceed the
+    ///        registered hardware's energy and contracted time for an hour. Late energy is ignored.
+    /// @param blamed Whether the signers are to blame. Must be false if the figures are upheld.
     function rule(ClusterId clusterId, uint32 epoch, ClusterFigures counted, bool blamed) external;
 
-    /// @notice Settle a dispute that the arbiter left undecided. Open to all, from the deadline on.
+    /// @notice Settle a dispute that the arbiter left undecided. Anyone can call, from the deadline on.
     function lapse(ClusterId clusterId, uint32 epoch) external;
 
-    /// @notice Have a signer who is to blame pay: PENALTY_USD6, or what is left of the bond, once a signer and dispute.
-    ///         Open to all.
-    /// @param signed The disputed report as it signed it.
-    /// @param index Where the cluster is in its figures.
+    /// @notice Take PENALTY_USD6, or the rest of the bond, from a signer who is to blame. Once per signer and dispute.
+    ///         Anyone can call.
+    /// @param signed The disputed report with that signer's signature.
+    /// @param index The cluster's index in the report's figures.
     function penalise(ClusterId clusterId, uint32 epoch, SignedReport calldata signed, uint256 index) external;
 
-    /// @notice Pay what `account` is owed, to it. Open to all. Rewards are paid by the ReporterRegistry.
+    /// @notice Pay `account` the amount owed to it. Anyone can call. Rewards are paid by the ReporterRegistry.
     function pay(address account) external returns (uint256 amountUsd6);
 
     /// @notice The dispute of a cluster's figures in an epoch; all zero if there was none.
     function dispute(ClusterId clusterId, uint32 epoch) external view returns (Dispute memory);
 
-    /// @notice What `account` can have paid.
+    /// @notice The amount that `pay` would send to `account`.
     function owedUsd6(address account) external view returns (uint256);
 }

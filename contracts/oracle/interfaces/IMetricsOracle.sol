@@ -6,7 +6,7 @@ import {ClusterId} from "../../types/ClusterId.sol";
 import {MeterReading, PackedReading} from "../../types/MeterReading.sol";
 import {Sample} from "../../types/Sample.sol";
 
-/// @notice What is remembered of a report for ever, by its root. One slot.
+/// @notice The permanent record of a report, keyed by its root. One slot.
 /// @param epoch The epoch it measures.
 /// @param reporterSetId The set of reporters whose quorum signed it.
 /// @param postedAt Unix second it was accepted.
@@ -18,11 +18,11 @@ struct ReportRecord {
     uint40 finalAt;
 }
 
-/// @notice What a report is of.
+/// @notice Identifies a report.
 /// @param reporterSetId The set whose reporters sign it.
 /// @param epoch The epoch it measures.
-/// @param round The round of the reporters' agreement that it comes from. An honest reporter signs at most one report
-///        of a cluster in one round of an epoch: two of them are proof of equivocation.
+/// @param round The consensus round that produced it. An honest reporter signs at most one report per cluster, epoch
+///        and round; two are proof of equivocation.
 /// @param root Binds each cluster's figures to the samples behind them; see the contract's notes.
 struct ReportHeader {
     uint32 reporterSetId;
@@ -52,8 +52,8 @@ interface IMetricsOracle {
         uint40 finalAt
     );
     /// @notice `figures` of one cluster were counted; `reading` is the counter slot after it.
-    /// @dev `figures` carries the cluster and all values as counted, so without energy if that lapsed (see
-    ///      EnergyLapsed), `reading` the totals; both packed: an event's data is a third of a report's gas.
+    /// @dev `figures` has the cluster id and the values as counted, so no energy if it lapsed (see EnergyLapsed).
+    ///      `reading` has the totals. Both are packed, because event data is a third of a report's gas.
     event FiguresFinal(
         ClusterId indexed clusterId, uint32 indexed epoch, ClusterFigures figures, PackedReading reading
     );
@@ -63,7 +63,7 @@ interface IMetricsOracle {
     );
     /// @notice A cluster in a report was left out: it needs `expectedEpoch` next (0: it is not measured at all).
     event FiguresSkipped(ClusterId indexed clusterId, uint32 indexed epoch, uint32 expectedEpoch);
-    /// @notice The energy of an epoch came after its grace and is not counted; its other figures are.
+    /// @notice The energy of an epoch came after its grace period and is not counted; its other figures are.
     event EnergyLapsed(ClusterId indexed clusterId, uint32 indexed epoch, uint32 energyWh);
     /// @notice A dispute holds `figures`, which were posted with `root`: they are not counted until it is settled.
     event FiguresHeld(
@@ -74,11 +74,12 @@ interface IMetricsOracle {
     event ReportersChanged(uint32 indexed reporterSetId, address[] reporters, uint256 quorum);
     event DisputeWindowChanged(uint256 previousSeconds, uint256 newSeconds);
 
-    /// @notice The report was signed for `reporterSetId`, which does not count (any more); the present set is `current`.
+    /// @notice The report was signed for `reporterSetId`, which does not count (any more); the present set is
+    ///         `current`.
     error MetricsOracle_WrongReporterSet(uint32 reporterSetId, uint32 current);
     /// @notice Fewer signatures than the quorum.
     error MetricsOracle_NoQuorum(uint256 signatures, uint256 quorum);
-    /// @notice Signature number `index` is by `signer`, who is no reporter (zero: no valid signature).
+    /// @notice Signature number `index` is by `signer`, who is not a reporter (zero: no valid signature).
     error MetricsOracle_NotAReporter(uint256 index, address signer);
     /// @notice Two signatures are by `signer`.
     error MetricsOracle_DuplicateSigner(address signer);
@@ -89,7 +90,7 @@ interface IMetricsOracle {
     error MetricsOracle_Replayed(bytes32 root);
     error MetricsOracle_NoFigures();
     error MetricsOracle_ZeroRoot();
-    /// @notice Epoch 0 stands for none: no cluster is ever measured in it.
+    /// @notice Epoch 0 means "none"; no cluster is measured in it.
     error MetricsOracle_ZeroEpoch();
     /// @notice Figures contradict themselves: see ClusterFigures.isCoherent.
     error MetricsOracle_Incoherent(uint256 index, ClusterFigures figures);
@@ -97,22 +98,23 @@ interface IMetricsOracle {
     error MetricsOracle_NotAscending(uint256 index, ClusterId clusterId);
     error MetricsOracle_ReporterCount(uint256 count, uint256 minimum, uint256 maximum);
     error MetricsOracle_BadReporter(address reporter);
-    /// @notice No figures of the epoch wait: there are none, or they were counted.
+    /// @notice The epoch has no queued figures: they were never posted, or are already counted.
     error MetricsOracle_NotPosted(ClusterId clusterId, uint32 epoch);
     error MetricsOracle_WindowOver(ClusterId clusterId, uint32 epoch, uint256 finalAt);
     error MetricsOracle_Held(ClusterId clusterId, uint32 epoch);
     error MetricsOracle_NotHeld(ClusterId clusterId, uint32 epoch);
-    /// @notice The figures that wait did not come with the report of that root.
+    /// @notice The queued figures were not posted with this root.
     error MetricsOracle_OtherReport(ClusterId clusterId, uint32 epoch, bytes32 root);
-    /// @notice Epoch `specEpoch` is counted, and it is the cluster's first or no specification acts from it on.
+    /// @notice No reading was stored before the counted epoch `specEpoch`: it is the cluster's first, or no
+    ///         specification starts in it.
     error MetricsOracle_NoReadingBefore(ClusterId clusterId, uint32 specEpoch);
     error MetricsOracle_WindowOutOfRange(uint256 secondsAsked, uint256 limit);
 
-    /// @notice Post a report. Open to all: the signatures are what counts.
-    /// @param header What it is of; the epoch must be over.
-    /// @param figures One word a cluster, ascending by cluster. A cluster whose next epoch is another one
-    ///        is skipped with FiguresSkipped, not reverted: reporters may catch up cluster by cluster. A report of
-    ///        which every cluster is skipped leaves no record, so that posting it too early does not spend it.
+    /// @notice Post a report that a quorum has signed. Anyone can call.
+    /// @param header Identifies the report. Its epoch must have ended.
+    /// @param figures One word per cluster, in ascending order of cluster. A cluster that expects another epoch is
+    ///        skipped with FiguresSkipped, so reporters can catch up cluster by cluster. If every cluster is skipped,
+    ///        the report is not recorded and can be posted again later.
     /// @param signatures 65 bytes (r, s, v) a signature, in any order.
     function postReport(
         ReportHeader calldata header,
@@ -120,46 +122,46 @@ interface IMetricsOracle {
         bytes calldata signatures
     ) external;
 
-    /// @notice Count the Posted figures of a cluster whose window is over, oldest first, at most `limit` epochs.
-    ///         Open to all. Returns how many were counted.
+    /// @notice Count the Posted figures of a cluster whose window is over, oldest first, at most `limit` epochs. Anyone
+    ///         can call. Returns how many were counted.
     function finalize(ClusterId clusterId, uint256 limit) external returns (uint256 count);
 
-    /// @notice Keep Posted figures from being counted until they are settled. For the Disputes contract, within their
-    ///         window.
+    /// @notice Keep Posted figures from being counted until their dispute is settled. Their window must still be open.
+    ///         Caller: the Disputes contract.
     /// @param root The root of the report that they were posted with.
-    /// @return figures What waits, as it would be counted.
-    /// @return late Whether it was posted after its grace, so that no energy is counted whatever is settled.
+    /// @return figures The queued figures, as they would be counted.
+    /// @return late Whether they were posted after the grace period. If so, no energy counts, whatever the ruling.
     function hold(bytes32 root, ClusterId clusterId, uint32 epoch)
         external
         returns (ClusterFigures figures, bool late);
 
-    /// @notice Put `figures` in the place of those that are held, and let them be counted when their window is over;
-    ///         without energy if that came late. For the Disputes contract.
+    /// @notice Replace held figures with `figures`, to be counted when their window ends. Energy is dropped if the
+    ///         report was late. Caller: the Disputes contract.
     function settle(ClusterId clusterId, uint32 epoch, ClusterFigures figures) external;
 
-    /// @notice Replace the reporters, 1 to 31 distinct accounts. For the ReporterRegistry. Acts at once; reports of the
-    ///         previous set count for OVERLAP_SECONDS more, those of the one before it no longer.
+    /// @notice Replace the reporters at once with 1 to 31 distinct accounts. Caller: the ReporterRegistry. The previous
+    ///         set's reports stay valid for OVERLAP_SECONDS; those of older sets are rejected.
     function setReporters(address[] calldata reporters) external;
 
-    /// @notice Set the dispute window of later reports, 0 to 1 day, in seconds. For the ORACLE_ADMIN_ROLE.
+    /// @notice Set the dispute window of later reports, 0 to 1 day, in seconds. Caller: the ORACLE_ADMIN_ROLE.
     function setDisputeWindow(uint256 newSeconds) external;
 
-    /// @notice What the meters of a cluster show; all zero if it has no Final report.
+    /// @notice A cluster's meter reading; all zero if it has no Final report.
     function reading(ClusterId clusterId) external view returns (MeterReading memory);
 
-    /// @notice What the meters show of the epochs before `specEpoch`, from which a specification acts and which is not the
-    ///         cluster's first: kept when `specEpoch` is counted, and until then `reading`. Its energy cannot change
-    ///         once `resolvedEpoch` is `specEpoch` − 1 or later.
+    /// @notice The meter reading for the epochs before `specEpoch`, which must be the first epoch of a specification
+    ///         but not of the cluster. It is stored when `specEpoch` is counted, and equals `reading` until then. Its
+    ///         energy is final once `resolvedEpoch` reaches `specEpoch` − 1.
     function readingBefore(ClusterId clusterId, uint32 specEpoch) external view returns (MeterReading memory);
 
-    /// @notice The epoch that a cluster's next report must be of; 0 if it is not measured (not Live yet, or
-    ///         retired and complete).
+    /// @notice The epoch that the cluster's next report must cover; 0 if it is not measured (not Live yet, or retired
+    ///         and fully reported).
     function nextEpoch(ClusterId clusterId) external view returns (uint32);
 
-    /// @notice The last epoch of a cluster whose energy can no longer change: Final, or past its grace without
-    ///         a report in time. firstEpoch − 1 if there is none; 0 if the cluster is not Live yet. It never falls,
-    ///         and the energy of `reading` is that of all epochs up to it (of a retired cluster: as long as no
-    ///         quorum signs epochs after its last, which `nextEpoch` tells it not to do).
+    /// @notice The cluster's last epoch whose energy can no longer change: it is Final, or its grace period passed
+    ///         without a report. firstEpoch − 1 if there is none; 0 if the cluster is not Live yet. It never decreases.
+    ///         The energy in `reading` is that of all epochs up to this one. For a retired cluster, this assumes that
+    ///         the quorum follows `nextEpoch` and signs no epoch after the last.
     function resolvedEpoch(ClusterId clusterId) external view returns (uint32);
 
     /// @notice Seconds from the end of the last Final epoch to now; from the start of the first one if none is
@@ -173,14 +175,14 @@ interface IMetricsOracle {
     /// @notice Whether some of the cluster's Posted figures are held.
     function isDisputed(ClusterId clusterId) external view returns (bool);
 
-    /// @notice Figures that wait, the Unix second from which they may be counted, and whether a dispute holds them; all
-    ///         zero if none of that epoch wait.
+    /// @notice An epoch's queued figures, the Unix second from which they can be counted, and whether a dispute holds
+    ///         them. All zero if none are queued.
     function postedFigures(ClusterId clusterId, uint32 epoch)
         external
         view
         returns (ClusterFigures figures, uint256 finalAt, bool held);
 
-    /// @notice What is remembered of the report with `root`; all zero if there is none.
+    /// @notice The record of the report with `root`; all zero if there is none.
     function report(bytes32 root) external view returns (ReportRecord memory);
 
     /// @notice Whether a report with `root` binds these figures and this sample root to the cluster named in them.
@@ -213,8 +215,8 @@ interface IMetricsOracle {
     function reporters() external view returns (address[] memory);
     function isReporter(address account) external view returns (bool);
     function reporterSetId() external view returns (uint32);
-    /// @notice The Unix second from which reports of a set do not count; 2^256 − 1 for the present set, 0 for one that
-    ///         is not there yet, or older than the previous one.
+    /// @notice The Unix second from which a set's reports are rejected. 2^256 − 1 for the current set; 0 for a future
+    ///         set or one older than the previous set.
     function reporterSetUntil(uint32 setId) external view returns (uint256);
     /// @notice Signatures that a report needs: floor(2n / 3) + 1 of n reporters.
     function quorum() external view returns (uint256);

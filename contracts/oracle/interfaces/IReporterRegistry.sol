@@ -5,12 +5,12 @@ import {ClusterFigures} from "../../types/ClusterFigures.sol";
 import {ClusterId} from "../../types/ClusterId.sol";
 import {ReportHeader} from "./IMetricsOracle.sol";
 
-/// @notice An operator who runs a reporter. Two slots and a part of one.
+/// @notice The operator of a reporter. Three slots, the last one partly used.
 /// @param signer The key that its reports are signed with; zero if it is not registered.
 /// @param exitAt Unix second from which the bond may be withdrawn; 0 unless an exit was requested.
 /// @param nextSigner The key that takes over; zero if none is scheduled.
-/// @param nextSignerAt Unix second from which it may.
-/// @param bondUsd6 What can be lost, in 10⁻⁶ dollars.
+/// @param nextSignerAt Unix second from which that key can take over.
+/// @param bondUsd6 The bond at stake, in 10⁻⁶ dollars.
 struct Reporter {
     address signer;
     uint40 exitAt;
@@ -28,16 +28,16 @@ struct SignedReport {
 }
 
 /// @title ReporterRegistry
-/// @notice Who runs the reporters, with what key, and what they stand to lose.
-/// @dev An operator registers a signing key that it proves to hold, with a bond. The ORACLE_ADMIN_ROLE schedules a set of
-///      operators; after CHANGE_DELAY_SECONDS anyone may activate it, which hands the keys to the MetricsOracle. A key
-///      is rotated by its operator with the same delay. The first set of all needs none.
+/// @notice Records the reporters' operators, signing keys and bonds.
+/// @dev An operator registers a signing key with a proof of possession and a bond. The ORACLE_ADMIN_ROLE schedules a
+///      set of operators. After CHANGE_DELAY_SECONDS anyone can activate it, which passes the keys to the
+///      MetricsOracle. Operators rotate their keys with the same delay. The very first set has no delay.
 ///
 ///      Possession is proved by the key's signature over `Possession(address operator,address signer)` in the EIP-712
 ///      domain ("Rackstream ReporterRegistry", "1", chain id, this contract).
 ///
-///      An honest reporter signs at most one report of a cluster in one round of an epoch. Two of them forfeit the
-///      bond: half goes to who proves it, half to the treasury. All payments are pulled.
+///      An honest reporter signs at most one report per cluster, epoch and round. Signing two forfeits the bond: half
+///      goes to the account that proves it, half to the treasury. All payouts are pull payments.
 interface IReporterRegistry {
     event ReporterRegistered(address indexed operator, address indexed signer, uint256 bondUsd6);
     event BondAdded(address indexed operator, uint256 amountUsd6, uint256 bondUsd6);
@@ -81,7 +81,7 @@ interface IReporterRegistry {
     error ReporterRegistry_NotPossessed(address signer, address recovered);
     error ReporterRegistry_BondTooSmall(address operator, uint256 bondUsd6, uint256 minimumUsd6);
     error ReporterRegistry_BondTooLarge(uint256 bondUsd6, uint256 limitUsd6);
-    /// @notice Of `amountUsd6` that were to come in, `receivedUsd6` did.
+    /// @notice Only `receivedUsd6` of `amountUsd6` arrived.
     error ReporterRegistry_Short(uint256 amountUsd6, uint256 receivedUsd6);
     error ReporterRegistry_OperatorCount(uint256 count, uint256 minimum, uint256 maximum);
     error ReporterRegistry_Duplicate(address operator);
@@ -107,7 +107,7 @@ interface IReporterRegistry {
     error ReporterRegistry_NothingOwed(address account);
 
     /// @notice Register the caller as an operator.
-    /// @param signer Its key, not the key of anybody else, ever.
+    /// @param signer The signing key. It must never have belonged to another operator.
     /// @param possession 65 bytes (r, s, v) of that key; see the contract's notes.
     /// @param bondUsd6 At least MINIMUM_BOND_USD6; taken from the caller, who approved it.
     function register(address signer, bytes calldata possession, uint256 bondUsd6) external;
@@ -115,29 +115,30 @@ interface IReporterRegistry {
     /// @notice Add to the caller's bond.
     function addBond(uint256 amountUsd6) external;
 
-    /// @notice Have another key take over. At once if the caller is in no set, else from CHANGE_DELAY_SECONDS on,
-    ///         when somebody activates it; a later call replaces an earlier one.
+    /// @notice Rotate the caller's key. If the caller is in no set, this applies at once. Otherwise `activate` applies
+    ///         it after CHANGE_DELAY_SECONDS. A later call replaces an earlier one.
     function scheduleSigner(address nextSigner, bytes calldata possession) external;
 
-    /// @notice Schedule the next set, 1 to 31 distinct operators with their bonds. For the ORACLE_ADMIN_ROLE.
+    /// @notice Schedule the next set, 1 to 31 distinct operators with their bonds. Caller: the ORACLE_ADMIN_ROLE.
     function scheduleSet(address[] calldata operators) external;
 
-    /// @notice Withdraw the scheduled set. For the ORACLE_ADMIN_ROLE.
+    /// @notice Withdraw the scheduled set. Caller: the ORACLE_ADMIN_ROLE.
     function withdrawSet() external;
 
-    /// @notice Put into force what is due: a scheduled set, and keys that take over. Open to all. A member of the new
-    ///         set who has lost the bond meanwhile stops it, but no key: the bond is made up, or the set is withdrawn and
-    ///         scheduled anew.
+    /// @notice Apply the scheduled set and the key rotations that are due. Anyone can call. If a member of the new set
+    ///         has since lost its bond, the set is not activated, but keys still rotate. The member must then top up
+    ///         the bond, or the set must be withdrawn and rescheduled.
     function activate() external;
 
-    /// @notice Ask for the caller's bond, who is in no set. It can be lost for EXIT_SECONDS more.
+    /// @notice Start the withdrawal of the caller's bond. The caller must be in no set. The bond stays at stake for
+    ///         EXIT_SECONDS.
     function requestExit() external;
 
     /// @notice Take the bond out, once the exit is over. The caller may register again.
     function withdrawBond() external returns (uint256 amountUsd6);
 
     /// @notice Prove that a reporter signed two reports of one cluster in one round of an epoch. Its whole bond is
-    ///         forfeited; the caller is owed half of it, rounded down. Open to all.
+    ///         forfeited; the caller is owed half of it, rounded down. Anyone can call.
     /// @param firstIndex Where the cluster is in `first.figures`.
     /// @param secondIndex Where it is in `second.figures`.
     function proveEquivocation(
@@ -147,30 +148,31 @@ interface IReporterRegistry {
         uint256 secondIndex
     ) external;
 
-    /// @notice Take up to `amountUsd6` from the bond of whoever holds or held `signer`; `challenger` is owed half of it,
-    ///         rounded down, the treasury the rest. For the Disputes contract.
+    /// @notice Take up to `amountUsd6` from the bond of whoever holds or held `signer`; `challenger` is owed half of
+    ///         it, rounded down, the treasury the rest. Caller: the Disputes contract.
     function penalise(address signer, uint256 amountUsd6, address challenger)
         external
         returns (uint256 forfeitedUsd6);
 
-    /// @notice Pay what `account` is owed, to it. Open to all.
+    /// @notice Pay `account` the amount owed to it. Anyone can call.
     function pay(address account) external returns (uint256 amountUsd6);
 
     /// @notice An operator's entry; all zero if it is not registered.
     function reporter(address operator) external view returns (Reporter memory);
 
-    /// @notice Whose key `signer` is or was; zero if nobody's.
+    /// @notice The operator that registered `signer`, now or in the past; zero if none did.
     function operatorOf(address signer) external view returns (address);
 
     /// @notice The operators in force, in the order of the oracle's reporters.
     function operators() external view returns (address[] memory);
 
-    /// @notice The set that is scheduled, and the Unix second from which it may be activated; none and 0 if there is none.
+    /// @notice The set that is scheduled, and the Unix second from which it may be activated; none and 0 if there is
+    ///         none.
     function scheduledSet() external view returns (address[] memory operators, uint256 dueAt);
 
-    /// @notice What `account` can have paid.
+    /// @notice The amount that `pay` would send to `account`.
     function owedUsd6(address account) external view returns (uint256);
 
-    /// @notice The EIP-712 digest by which a key proves to be `operator`'s.
+    /// @notice The EIP-712 digest that a key signs to prove that it belongs to `operator`.
     function possessionDigest(address operator, address signer) external view returns (bytes32);
 }

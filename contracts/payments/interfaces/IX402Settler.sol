@@ -16,31 +16,32 @@ struct PendingBatch {
 }
 
 /// @title X402Settler
-/// @notice Settles payments of x402's scheme `exact`: a payer signs an authorisation of the stablecoin (EIP-3009
-///         TransferWithAuthorization) to the address of a cluster and a gateway, `payTo`. The gateway brings many of them
-///         in one transaction, which takes the money, splits it and is the receipt: what was used becomes income of the
-///         cluster, what was not becomes the payer's balance with InferencePayments.
+/// @notice Settles payments of x402's `exact` scheme. A payer signs a stablecoin transfer (EIP-3009
+///         TransferWithAuthorization) to `payTo`, the address for one cluster and gateway. The gateway submits many
+///         payments in one transaction, which takes the money, splits it and serves as the receipt. The used part
+///         becomes the cluster's income. The unused part is credited to the payer's balance in InferencePayments.
 ///
-///         *Ahead.* A stream is paid for before its first byte, when it is not known what it will use. Such payments wait
-///         here as a batch, until the gateway says what was used; after PENDING_SECONDS of silence anybody may pass all of
-///         it on to the cluster.
+///         *Ahead.* A streamed response is paid before its first byte, when its usage is unknown. Such payments are
+///         held here as a batch until the gateway reports the usage. If it does not within PENDING_SECONDS, anyone can
+///         forward the whole batch to the cluster.
 ///
-///         *Attribution.* `payTo` names the gateway, so that its word alone says what was used: an authorisation that a
-///         stranger brings here leads to another address, and is no good. Brought to the stablecoin instead, it is a bare
-///         transfer: anybody may sweep it, as income of the cluster. The payer has paid then, the gateway can serve and
-///         give back (`InferencePayments.refund`) what was not used.
+///         *Attribution.* `payTo` depends on the gateway, so only that gateway can report usage. If a stranger submits
+///         the authorisation here, the address differs and the signature fails. If it is submitted directly to the
+///         stablecoin, it is a plain transfer, which anyone can sweep to the cluster as income. The payer has then
+///         paid, so the gateway can serve the request and return the unused part (`InferencePayments.refund`).
 ///
-///         Exactly, but for what was sent here without a call:
+///         Apart from direct transfers to this contract, exactly:
 ///
 ///             stablecoin held = Σ pending
 ///             taken = income with its fee + credits to payers + Σ pending
 ///
-/// @dev It assumes of the stablecoin: EIP-3009 with signatures as bytes. Only what arrives by the call made here counts; that
-///      an authorisation is used says nothing, its payer may have cancelled it.
+/// @dev Assumes that the stablecoin supports EIP-3009 with signatures as bytes. Only money that arrives through this
+///      contract's own call counts. A used nonce proves no payment: the payer may have cancelled it.
 interface IX402Settler {
-    /// @notice A gateway's payments for a cluster were settled, and what was used of them is known.
-    /// @param entries Two words for each payment in the order in which it was brought: payer 160 bits and its value 96, in
-    ///        10⁻⁶ dollars; its nonce. Both are zero for one that failed. A payer and a nonce are there once, ever.
+    /// @notice A gateway's payments for a cluster were settled, with known usage.
+    /// @param entries Two words per payment, in submission order. The first has the payer (160 bits) and the value (96
+    ///        bits, in 10⁻⁶ dollars), the second the nonce. Both are zero for a failed payment. A pair of payer and
+    ///        nonce never appears twice.
     event Settled(
         address indexed gateway,
         ClusterId indexed clusterId,
@@ -48,7 +49,7 @@ interface IX402Settler {
         uint256 settledUsd6,
         uint256[] entries
     );
-    /// @notice The same, but for what was used of them. The batch is the hash of gateway, cluster, model and
+    /// @notice Like Settled, but the usage is not known yet. `batchId` is the hash of gateway, cluster, model and
     ///         entries.
     /// @param modelId The model that they were made for; zero if nobody is owed a royalty.
     event SettledAhead(
@@ -59,16 +60,16 @@ interface IX402Settler {
         uint256 settledUsd6,
         uint256[] entries
     );
-    /// @notice What was used of a batch is known: the root's receipts say it.
+    /// @notice The gateway reported a batch's usage, backed by the receipts under `receiptsRoot`.
     event Allocated(bytes32 indexed batchId, address indexed gateway, bytes32 indexed receiptsRoot);
-    /// @notice The gateway was silent; all of a batch went to its cluster.
+    /// @notice The gateway did not report usage in time, so the whole batch went to its cluster.
     event PassedOn(bytes32 indexed batchId, ClusterId indexed clusterId, uint256 amountUsd6);
-    /// @notice What had come to the cluster's address without a call went to the cluster.
+    /// @notice Direct transfers to `payTo` were forwarded to the cluster.
     event Swept(
         ClusterId indexed clusterId, address indexed gateway, address indexed payTo, uint256 amountUsd6
     );
     /// @notice The stablecoin refused a payment. Nothing was taken, and the others went on.
-    /// @param reason At most 256 bytes of what it said.
+    /// @param reason The revert data, up to 256 bytes.
     event PaymentFailed(address indexed gateway, address indexed payer, bytes32 indexed nonce, bytes reason);
 
     error X402Settler_ZeroAddress();
@@ -76,31 +77,32 @@ interface IX402Settler {
     error X402Settler_Malformed(uint256 end, uint256 length);
     error X402Settler_SignatureTooLong(uint256 bytes_, uint256 limit);
     error X402Settler_NoSuchPlace(uint256 place, uint256 count);
-    /// @notice Credits stand in the order of the payments, one for each at most.
+    /// @notice Credits must be in the order of the payments, at most one for each.
     error X402Settler_NotAscending(uint256 place, uint256 least);
-    /// @notice More of a payment is to be credited than it brought.
+    /// @notice A credit exceeds its payment.
     error X402Settler_OverLimit(uint256 amountUsd6, uint256 limit);
-    /// @notice The stablecoin said that it moved more than arrived.
+    /// @notice The stablecoin reported success, but too little arrived.
     error X402Settler_Short(uint256 arrivedUsd6, uint256 requiredUsd6);
     error X402Settler_NotPending(bytes32 batchId);
-    /// @notice Until `openAt` the batch is its gateway's to allocate.
+    /// @notice Until `openAt`, only the gateway can allocate the batch.
     error X402Settler_TooEarly(bytes32 batchId, uint256 openAt);
     error X402Settler_NothingToSweep(address payTo);
-    /// @notice A payment must get PAYMENT_GAS: a batch whose gas does not suffice is refused, so that no payment fails by it.
+    /// @notice Too little gas remains to give a payment PAYMENT_GAS. The batch reverts, so that no payment fails for
+    ///         lack of gas.
     error X402Settler_TooLittleGas(uint256 gas, uint256 required);
 
     // ------------------------------------------------------------------ settling
 
-    /// @notice Settle payments made for the caller, the gateway, and a cluster, all of which is used but the credits.
-    /// @param work What that cluster did, with which model.
+    /// @notice Settle payments made to the calling gateway for one cluster. Everything except `credits` counts as used.
+    /// @param work The cluster and the model that it ran.
     /// @param payments As packed by `PaymentBatch`.
-    /// @param credits What was not used: words of place in the batch 192 bits and amount 64, in 10⁻⁶ dollars, ascending
-    ///        by place. Those of a payment that fails are passed over.
-    /// @param receiptsRoot Merkle root of the receipts that say what was used.
-    /// @return settledUsd6 What arrived, all together.
-    /// @dev A payment that the stablecoin refuses is named by PaymentFailed and stops no other. The call is refused as a
-    ///      whole, and nobody pays, where less arrives than the stablecoin says, the cluster has never been Live, or
-    ///      InferencePayments takes nothing.
+    /// @param credits Unused amounts, one word each: the payment's index in the batch (192 bits) and the amount (64
+    ///        bits, in 10⁻⁶ dollars), in ascending order of index. Credits for failed payments are skipped.
+    /// @param receiptsRoot Merkle root of the usage receipts.
+    /// @return settledUsd6 The total received.
+    /// @dev A payment that the stablecoin rejects emits PaymentFailed and does not stop the others. The whole call
+    ///      reverts, and nobody pays, if too little arrives, the cluster has never been Live, or InferencePayments
+    ///      rejects the money.
     function settle(
         Work calldata work,
         bytes calldata payments,
@@ -108,16 +110,16 @@ interface IX402Settler {
         bytes32 receiptsRoot
     ) external returns (uint256 settledUsd6);
 
-    /// @notice Settle payments of which it is not known yet how much will be used.
-    /// @return batchId What they wait under; zero if none was settled.
-    /// @dev Refused for a model that nobody has registered: what it brought could go nowhere later.
+    /// @notice Settle payments whose usage is not known yet.
+    /// @return batchId The id of the pending batch; zero if no payment was settled.
+    /// @dev Reverts for an unregistered model, whose payments could never be paid out.
     function settleAhead(Work calldata work, bytes calldata payments)
         external
         returns (bytes32 batchId, uint256 settledUsd6);
 
-    /// @notice Say what was used of a batch that waits. For its gateway.
-    /// @param work As it was settled.
-    /// @param entries As `SettledAhead` has them.
+    /// @notice Report the usage of a pending batch. Caller: the batch's gateway.
+    /// @param work As passed to `settleAhead`.
+    /// @param entries From the `SettledAhead` event.
     /// @param credits As in `settle`.
     function allocate(
         Work calldata work,
@@ -126,19 +128,20 @@ interface IX402Settler {
         bytes32 receiptsRoot
     ) external;
 
-    /// @notice Pass all of a batch on to its cluster, less the royalty, PENDING_SECONDS after it was settled, or after
-    ///         the end of a pause of deposits since. Open to all. The income's reference is the batch's id.
-    /// @param work As it was settled.
-    /// @param entries As `SettledAhead` has them.
+    /// @notice Forward a whole pending batch to its cluster, less the royalty. Possible PENDING_SECONDS after its
+    ///         settlement, or after the end of a later deposit pause. Anyone can call. The income's reference is the
+    ///         batch id.
+    /// @param work As passed to `settleAhead`.
+    /// @param entries From the `SettledAhead` event.
     function passOn(address gateway, Work calldata work, uint256[] calldata entries) external;
 
-    /// @notice Pass on to a cluster what came to its address without a call. Open to all. The income's reference is that
-    ///         address; with which model it was earned nobody says, so there is no royalty.
+    /// @notice Forward direct transfers at a `payTo` address to the cluster. Anyone can call. The income's reference is
+    ///         that address. The model is unknown, so no royalty is paid.
     function sweep(ClusterId clusterId, address gateway) external returns (uint256 amountUsd6);
 
     // ------------------------------------------------------------------ views
 
-    /// @notice Where payers of that gateway pay for that cluster, whether there is a contract yet or not.
+    /// @notice The address that this gateway's customers pay for this cluster. Its contract may not be deployed yet.
     function payTo(ClusterId clusterId, address gateway) external view returns (address);
 
     function pending(bytes32 batchId) external view returns (PendingBatch memory);

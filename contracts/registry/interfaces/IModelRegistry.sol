@@ -4,11 +4,11 @@ pragma solidity 0.8.37;
 import {ModelId} from "../../types/ModelId.sol";
 
 /// @notice A model as it is registered.
-/// @param owner Who registered it; for ever.
-/// @param payTo Whom its royalties are credited to from now on.
-/// @param royaltyBps What it gets now of what is paid for its use, in 1/10,000.
-/// @param nextRoyaltyBps What it gets from `nextFrom` on; that second may be past.
-/// @param weightsHash What its weights hash to, in its owner's words; 0 if that is not said.
+/// @param owner The account that registered it. Never changes.
+/// @param payTo The account that new royalties are credited to.
+/// @param royaltyBps Current royalty, in 1/10,000 of the payments for the model's use.
+/// @param nextRoyaltyBps The royalty from `nextFrom` on, which may be in the past.
+/// @param weightsHash Hash of the weights, as stated by the owner; 0 if not stated.
 struct Model {
     address owner;
     address payTo;
@@ -19,18 +19,18 @@ struct Model {
 }
 
 /// @title ModelRegistry
-/// @notice Who owns a model, and what of the income from its use is due to them. Anyone registers; whoever collects income says
-///         which registered model was used, if any, so that a model which nobody sells gets nothing.
+/// @notice Records each model's owner and royalty. Anyone can register a model. The account that collects income names
+///         the model that was used, if any, so a model earns only if somebody sells it.
 ///
-///         *Id.* The hash of owner and name: a name can be registered by anybody and taken by nobody, and whoever knows
-///         the owner can tell from the id what the model is called. So the owner stays for ever. Other weights are
-///         another model, under another name.
+///         *Id.* The hash of owner and name. Different owners can use the same name, so nobody can squat on one, and
+///         anyone who knows the owner can check a name against the id. The owner therefore never changes. New weights
+///         are a new model with a new name.
 ///
-///         *Royalty.* At most MAX_ROYALTY_BPS. It falls at once and rises ROYALTY_NOTICE_SECONDS after that was said.
+///         *Royalty.* At most MAX_ROYALTY_BPS. A decrease applies at once, an increase after ROYALTY_NOTICE_SECONDS.
 ///
 /// @dev It holds no money and has no roles.
 interface IModelRegistry {
-    /// @param name As people know it; told here and nowhere else.
+    /// @param name The model's name. It is not stored, and appears only in this event.
     event ModelRegistered(
         ModelId indexed modelId,
         address indexed owner,
@@ -45,7 +45,7 @@ interface IModelRegistry {
 
     error ModelRegistry_ZeroAddress();
     error ModelRegistry_OverLimit(uint256 royaltyBps, uint256 limit);
-    /// @notice The name has `length` bytes, or is not of printable ASCII.
+    /// @notice The name (`length` bytes) is empty, longer than `limit`, or not printable ASCII.
     error ModelRegistry_InvalidName(uint256 length, uint256 limit);
     error ModelRegistry_Registered(ModelId modelId);
     error ModelRegistry_Unknown(ModelId modelId);
@@ -53,24 +53,24 @@ interface IModelRegistry {
 
     /// @notice Register a model of the caller.
     /// @param name 1 to MAX_NAME_BYTES characters of printable ASCII, so that no two look alike.
-    /// @param payTo Whom its royalties are credited to.
+    /// @param payTo The account that royalties are credited to.
     function register(string calldata name, address payTo, uint256 royaltyBps, bytes32 weightsHash)
         external
         returns (ModelId modelId);
 
-    /// @notice Ask another royalty, in place of what was to come: at once if it is no more than now, else after the notice.
-    ///         For the owner.
+    /// @notice Set the royalty, replacing any pending change. An increase applies after the notice period, anything
+    ///         else at once. Caller: the owner.
     function setRoyalty(ModelId modelId, uint256 royaltyBps) external returns (uint256 fromAt);
 
-    /// @notice Have what comes from now on credited to somebody else. For the owner.
+    /// @notice Credit future royalties to `payTo`. Caller: the owner.
     function setPayTo(ModelId modelId, address payTo) external;
 
-    /// @notice What a model of that owner and name is called by, registered or not.
+    /// @notice The id for this owner and name, whether or not it is registered.
     function modelIdOf(address owner, string calldata name) external pure returns (ModelId);
 
     /// @notice The model; refused if there is none.
     function model(ModelId modelId) external view returns (Model memory);
 
-    /// @notice To whom how much of income from its use is due now; refused if there is no such model.
+    /// @notice The model's current payee and royalty. Reverts for an unknown model.
     function royaltyOf(ModelId modelId) external view returns (address payTo, uint256 royaltyBps);
 }

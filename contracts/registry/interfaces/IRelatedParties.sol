@@ -3,9 +3,9 @@ pragma solidity 0.8.37;
 
 import {ClusterId} from "../../types/ClusterId.sol";
 
-/// @notice That an account is related to a cluster's issuer or operator.
-/// @param fromEpoch First epoch of it; meaningless unless `isDeclared`.
-/// @param toEpoch Last epoch of it; 0 while it lasts.
+/// @notice An account's relation to a cluster's issuer or operator.
+/// @param fromEpoch First epoch of the relation; meaningless unless `isDeclared`.
+/// @param toEpoch Last epoch of the relation; 0 while it is ongoing.
 struct Relation {
     bool isDeclared;
     uint32 fromEpoch;
@@ -13,16 +13,16 @@ struct Relation {
 }
 
 /// @title RelatedParties
-/// @notice Who among a cluster's customers is related to its issuer or operator, so that income which may have been paid
-///         from one pocket into another can be told apart. Whoever reads the payments counts it, for every epoch; here
-///         nothing depends on it, and no payment costs more.
+/// @notice Lists the customers that are related to a cluster's issuer or operator, so that possible self-dealing can be
+///         reported separately. Off-chain readers add up that income for each epoch. No contract depends on the list,
+///         and it adds no gas to payments.
 ///
-///         A relation is declared by the account itself, the cluster's issuer or the registrar, also for epochs that are
-///         over. It is ended by the registrar alone, for epochs to come: nobody can make what was paid look better. What
-///         was ever declared stays in the events.
+///         The account itself, the cluster's issuer or the registrar can declare a relation, also for past epochs. Only
+///         the registrar can end one, and only for future epochs, so nobody can make past income look better. The
+///         events keep every declaration.
 interface IRelatedParties {
     /// @notice `account` is related to the cluster from `fromEpoch` on, as `declarer` says.
-    /// @param documentHash SHA-256 of what says how; zero if nothing does.
+    /// @param documentHash SHA-256 of the document that describes the relation; zero if there is none.
     event RelationDeclared(
         ClusterId indexed clusterId,
         address indexed account,
@@ -39,24 +39,24 @@ interface IRelatedParties {
     error RelatedParties_UnknownCluster(ClusterId clusterId);
     /// @notice `caller` is neither the account, nor the cluster's issuer, nor the registrar.
     error RelatedParties_NotADeclarer(address caller, ClusterId clusterId, address account);
-    /// @notice A relation that lasts can only be dated back, to before `limit`.
+    /// @notice An ongoing relation can only be backdated: `fromEpoch` must be before `limit`.
     error RelatedParties_NotEarlier(uint32 fromEpoch, uint32 limit);
-    /// @notice The relation that ended did so with the epoch before `limit`; another begins there at the earliest.
+    /// @notice A new relation must not overlap the previous one: `fromEpoch` must be at least `limit`.
     error RelatedParties_Overlap(uint32 fromEpoch, uint32 limit);
-    /// @notice Nobody can be declared for what is beyond `limit`, the present epoch.
+    /// @notice `fromEpoch` is after `limit`, the current epoch.
     error RelatedParties_InTheFuture(uint32 fromEpoch, uint32 limit);
     error RelatedParties_NotRelated(ClusterId clusterId, address account);
 
-    /// @notice Say that `account` is related to the cluster from `fromEpoch` on; of one that lasts, that it was earlier.
-    ///         For the account itself, the cluster's ISSUER and the REGISTRAR_ROLE.
+    /// @notice Declare `account` related to the cluster from `fromEpoch` on, or backdate an ongoing relation. Caller:
+    ///         the account itself, the cluster's ISSUER and the REGISTRAR_ROLE.
     function declare(ClusterId clusterId, address account, uint32 fromEpoch, bytes32 documentHash) external;
 
-    /// @notice Say that `account` is related no longer, from the next epoch on. For the REGISTRAR_ROLE.
+    /// @notice End the relation of `account` after the current epoch. Caller: the REGISTRAR_ROLE.
     function end(ClusterId clusterId, address account, bytes32 documentHash) external;
 
     /// @notice The newest relation of an account.
     function relationOf(ClusterId clusterId, address account) external view returns (Relation memory);
 
-    /// @notice Whether by the newest relation `account` is related to the cluster in `epoch`.
+    /// @notice Whether the newest relation of `account` covers `epoch`.
     function isRelatedIn(ClusterId clusterId, address account, uint32 epoch) external view returns (bool);
 }

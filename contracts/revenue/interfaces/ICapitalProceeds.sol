@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import {ICapitalBook} from "../../share/interfaces/ICapitalBook.sol";
 import {ClusterId} from "../../types/ClusterId.sol";
 
-/// @notice What a retired cluster's proceeds come from.
+/// @notice The source of a retired cluster's proceeds.
 enum ProceedsKind {
     Sale,
     Insurance,
@@ -15,8 +15,8 @@ enum ProceedsKind {
 ///         receivedUsd6 × scale = index × supply + remainder
 ///                              = paidUsd6 × scale + Σ earnedCapital(owner) + remainder,
 ///         where Σ runs over all accounts that have held since the books were closed.
-/// @param receivedUsd6 All that was ever paid in.
-/// @param paidUsd6 All that was claimed.
+/// @param receivedUsd6 Total paid in.
+/// @param paidUsd6 Total claimed.
 /// @param index Proceeds of one share unit, in 2⁻⁷² × 10⁻⁶ dollars.
 /// @param remainder Too little to move the index: carried to the next deposit, in 2⁻⁷² × 10⁻⁶ dollars.
 struct ProceedsState {
@@ -27,19 +27,21 @@ struct ProceedsState {
 }
 
 /// @title CapitalProceeds
-/// @notice What is left of a retired cluster: proceeds of sale and insurance, divided among the holders on its closed books
-///         in proportion to their shares, by pull, for ever. Capital, not income: it never enters the waterfall or the
-///         stream, and an assignment of income does not reach it. Refused while a lender of the cluster is due more than
-///         the waterfall has assigned: the lenders' part of a sale goes through the waterfall, first.
+/// @notice Divides a retired cluster's sale and insurance proceeds among its holders, in proportion to their shares on
+///         the closed books. Holders claim their part, without a deadline. Proceeds are capital, not income: they
+///         bypass the waterfall and the stream, and assignments of income do not apply to them. A deposit reverts while
+///         a lender is due more than the waterfall has assigned, so the lenders' part of a sale must be paid first.
 ///
-///         A deposit credits those who hold at that second. What a balance has brought stays with its owner when an
-///         order or a taker moves the shares afterwards; what a recovered wallet had is paid to the wallet that replaced it.
+///         A deposit credits the holders at that second. Credited capital stays with its owner if an order or a taker
+///         moves the shares later. A recovered wallet's capital is paid to its replacement.
 ///
-/// @dev Assumes of the stablecoin: 6 decimals; balances change by transfers alone. Short arrivals are refused. The transfer
-///      is the last thing a claim does, and one refused (a blacklisted payee) stops that holder's claim alone.
-///      Assumes of the registered share: its supply does not change once its books are closed, and it calls `settle`
-///      for both sides before a balance does. One that breaks this harms its own cluster: no cluster is paid more than it
-///      received. Assumes of a tranche what ITranche says of retired clusters.
+/// @dev Assumptions:
+///      - The stablecoin has 6 decimals, and balances change only by transfers. A deposit reverts if too little
+///        arrives. A claim transfers last, and a rejected transfer (a blacklisted payee) blocks only that holder's
+///        claim.
+///      - The share's supply is fixed once its books are closed, and it calls `settle` for both sides before a balance
+///        changes. A share that breaks this harms only its own cluster: no cluster is paid more than it received.
+///      - A retired cluster's tranches report all outstanding debt as due (see ITranche).
 interface ICapitalProceeds is ICapitalBook {
     /// @notice `amountUsd6` arrived for the cluster's holders; `totalUsd6` arrived so far.
     event ProceedsReceived(
@@ -65,30 +67,32 @@ interface ICapitalProceeds is ICapitalBook {
     /// @notice All shares were burnt before the books were closed.
     error CapitalProceeds_NoHolders(ClusterId clusterId);
     error CapitalProceeds_ZeroAmount();
-    /// @notice Of `amountUsd6`, `received` arrived.
+    /// @notice Only `received` of `amountUsd6` arrived.
     error CapitalProceeds_Short(uint256 amountUsd6, uint256 received);
-    /// @notice `amountUsd6` is more than `limit`, what is left of the total for which the index is sized.
+    /// @notice `amountUsd6` exceeds `limit`, the remaining capacity of the index.
     error CapitalProceeds_OverLimit(uint256 amountUsd6, uint256 limit);
     /// @notice The tranches of the cluster are due `owedUsd6` more than the waterfall has assigned to them.
     error CapitalProceeds_LendersUnpaid(ClusterId clusterId, uint256 owedUsd6);
     error CapitalProceeds_NothingToClaim(ClusterId clusterId, address owner);
-    /// @notice `owner` is frozen whole.
+    /// @notice `owner` is completely frozen.
     error CapitalProceeds_Frozen(ClusterId clusterId, address owner);
-    /// @notice The share credits `amountUsd6`; the cluster received `limit` that was not paid.
+    /// @notice The share's balances imply a claim of `amountUsd6`, but only `limit` of the cluster's proceeds is
+    ///         unpaid.
     error CapitalProceeds_Overdrawn(uint256 amountUsd6, uint256 limit);
 
-    /// @notice Take `amountUsd6` of stablecoin from the caller, who has approved it, as capital of the cluster's holders.
-    ///         Closes the books of the retired cluster if nobody has. Open to all.
-    /// @param reference_ Digest of the document that it rests on.
+    /// @notice Take `amountUsd6` of stablecoin from the caller, who has approved it, as capital of the cluster's
+    ///         holders. Closes the books of the retired cluster if nobody has. Anyone can call.
+    /// @param reference_ Digest of the supporting document.
     function depositProceeds(ClusterId clusterId, uint256 amountUsd6, ProceedsKind kind, bytes32 reference_)
         external;
 
-    /// @notice Pay the whole units of `owner`'s capital, by anyone, to the payee that the owner set in the share; of a
-    ///         recovered wallet to the payee of the wallet that replaced it. Not while either is frozen whole.
-    /// @return amountUsd6 What was paid; never zero (NothingToClaim instead).
+    /// @notice Pay the whole units of `owner`'s capital to the payee that the owner set in the share. For a recovered
+    ///         wallet, pay the replacement's payee. Reverts while either wallet is completely frozen. Anyone can call.
+    /// @return amountUsd6 The amount paid; never zero (NothingToClaim instead).
     function claimCapital(ClusterId clusterId, address owner) external returns (uint256 amountUsd6);
 
-    /// @notice Capital of `owner` in whole 10⁻⁶ dollars, rounded down. A holder that is frozen whole cannot take it out.
+    /// @notice Capital of `owner` in whole 10⁻⁶ dollars, rounded down. A holder that is completely frozen cannot take
+    ///         it out.
     function claimableCapitalUsd6(ClusterId clusterId, address owner) external view returns (uint256);
 
     /// @notice Capital of `owner` that was not paid, in 2⁻⁷² × 10⁻⁶ dollars: the fraction of a unit is kept.

@@ -12,7 +12,7 @@ enum IncomeKind {
 }
 
 /// @title IRevenueSink
-/// @notice The one door through which a cluster's income enters.
+/// @notice The only entry point for a cluster's income.
 interface IRevenueSink {
     /// @notice `payer` paid `amountUsd6` to a cluster, `totalUsd6` so far.
     event IncomeReceived(
@@ -25,8 +25,8 @@ interface IRevenueSink {
     );
 
     /// @notice Take `amountUsd6` of stablecoin from the caller, who has approved it, as income of the cluster.
-    /// @param ref What it was for, in the payer's books: the root of the receipts, a lease, an invoice.
-    /// @return receivedUsd6 What arrived, by balance difference.
+    /// @param ref The payer's reference: a receipts root, a lease or an invoice.
+    /// @return receivedUsd6 The amount received, measured by balance difference.
     function receiveIncome(ClusterId clusterId, uint256 amountUsd6, IncomeKind kind, bytes32 ref)
         external
         returns (uint256 receivedUsd6);

@@ -9,10 +9,10 @@ interface ITranche {
     /// @notice The cluster whose income serves the tranche.
     function clusterId() external view returns (ClusterId);
 
-    /// @notice All interest and principal that has fallen due from the tranche's start to `timestamp`, in 10⁻⁶ dollars:
-    ///         cumulative, never falling, whatever was paid. The Waterfall assigns income up to it before anything
-    ///         goes to whoever ranks below, and refuses to distribute if it cannot be read: a junior is never paid
-    ///         before the senior is known. Once the cluster is retired all that is outstanding has fallen due: until it
-    ///         was assigned, the holders get nothing of the sale (see ICapitalProceeds).
+    /// @notice Total interest and principal that has fallen due up to `timestamp`, paid or not, in 10⁻⁶ dollars. It
+    ///         does not fall as time passes. The Waterfall assigns income up to this total before it pays any junior
+    ///         level. If this call reverts, so does the distribution: a junior is never paid before the senior claim is
+    ///         known. Once the cluster is retired, all outstanding debt is due, and the holders get no sale proceeds
+    ///         until it is assigned (see ICapitalProceeds).
     function serviceDueUsd6(uint256 timestamp) external view returns (uint256);
 }

@@ -6,13 +6,13 @@ import {IRevenueSink} from "./IRevenueSink.sol";
 
 /// @notice Where every unit of a cluster's income is, in 10⁻⁶ dollars. Exactly:
 ///         received = undistributed + operatorAssigned + tranchesAssigned + reserveAssigned + holdersAssigned.
-/// @param received All that ever came in.
+/// @param received Total income.
 /// @param undistributed Came in since the last distribution.
 /// @param operatorAssigned Set aside for operating cost: escrowed, owed and paid.
-/// @param operatorEarned Of the cost that is final, the part that is covered (paid or not), rounded down.
+/// @param operatorEarned Final operating cost that income covers, paid or not, rounded down.
 /// @param operatorPaid Withdrawn by the operator.
-/// @param operatorShortfall Operating cost accrued to now, at its maximum where it is not final, that no income
-///        covers yet.
+/// @param operatorShortfall Accrued operating cost that income does not cover yet. Unresolved time counts at its
+///        maximum cost.
 /// @param escrowed operatorAssigned − operatorEarned.
 /// @param tranchesAssigned Assigned to all tranches, paid or not.
 /// @param tranchesPaid Withdrawn to the tranches.
@@ -37,32 +37,31 @@ struct WaterfallState {
 }
 
 /// @title Waterfall
-/// @notice The only splitter of income, one cluster at a time, by seniority: the operator's running cost, the
-///         tranches in their order, the replacement reserve up to its target, the holders' stream.
+/// @notice Distributes each cluster's income by seniority: operating cost, the tranches in order, the replacement
+///         reserve up to its target, then the holders' stream. No other contract splits a cluster's income.
 ///
-///         Every level has a cumulative *due*, a function of the second and of Final reports alone, and a cumulative
-///         *assigned*. A distribution at second t raises each level's assigned to its due, in order, as far as income
-///         reaches, and passes the rest on. The operator's due is its actual cost for the epochs that are resolved
-///         (Final, or past their grace) plus the maximum for the time since: that maximum is the escrow, and a report
-///         that shows less releases the difference to the next distribution. Both are reckoned by the specification that
-///         was in force at the time, whenever somebody asks.
+///         Every level has a cumulative *due*, which depends only on the time and on Final reports, and a cumulative
+///         *assigned*. A distribution raises each level's assigned to its due, in order, as far as the income suffices.
+///         The operator is due the actual cost of the resolved epochs (Final, or past their grace period) plus the
+///         maximum cost of the time since. That maximum is held in escrow. If a report shows less, the next
+///         distribution releases the difference. Both costs use the specification that was in force when they accrued.
 ///
-///         Hence a junior is never paid before the senior is known, and the totals after a distribution that leaves
-///         no shortfall do not depend on how many distributions there were before it, or when. A draw from the reserve
-///         and a new specification, which change what a later distribution does, distribute first.
+///         A junior level is therefore never paid before the senior claims are known. After a distribution without a
+///         shortfall, the totals do not depend on the number or timing of earlier distributions. `drawReserve` and
+///         `applySpec` affect later distributions, so they distribute first.
 ///
 ///         Cost of an epoch = min(metered energy, GPUs × maximum power × time) × PUE × tariff
-///         + GPUs × contracted rate × time. The minimum is taken over all resolved epochs of one specification
-///         together, from its first one, which makes it independent of when it is looked at; reporters also apply it
-///         epoch by epoch.
+///         + GPUs × contracted rate × time.
+///         The minimum is taken over all resolved epochs of a specification together, so it does not depend on when it
+///         is computed. Reporters also apply it to each epoch.
 ///
-///         All payments out are pulled. The stablecoin is one with 6 decimals; what arrives is measured by balance
+///         All payouts are pull payments. The stablecoin must have 6 decimals. Incoming amounts are measured by balance
 ///         difference.
 interface IWaterfall is IRevenueSink {
-    /// @notice One distribution: what each level was assigned by it. The operator's is negative where escrow was
-    ///         released, the reserve's where a retired cluster's reserve was. `shortfallUsd6` is due to the operator
-    ///         and not covered; `finalCostUsd6` is the operating cost of the resolved epochs so far, rounded down: what
-    ///         of the operator's is not escrow.
+    /// @notice The amounts that one distribution assigned to each level. `operatorUsd6` is negative if escrow was
+    ///         released, and `reserveUsd6` if a retired cluster's reserve was released. `shortfallUsd6` is due to the
+    ///         operator but not covered. `finalCostUsd6` is the total cost of the resolved epochs, rounded down: the
+    ///         part of the operator's due that is not escrow.
     event IncomeDistributed(
         ClusterId indexed clusterId,
         int256 operatorUsd6,
@@ -102,13 +101,13 @@ interface IWaterfall is IRevenueSink {
         uint256 totalUsd6
     );
     event TrancheAppended(ClusterId indexed clusterId, address indexed tranche, uint256 seniority);
-    /// @notice The reserve's share and target are those of the specification that acts from `specEpoch`. Cost of all epochs
-    ///         up to `sinceEpoch` is booked, each by the specification of its time.
+    /// @notice The reserve's share and target now come from the specification that starts at `specEpoch`. The cost of
+    ///         all epochs up to `sinceEpoch` is checkpointed, each priced by its own specification.
     event SpecApplied(ClusterId indexed clusterId, uint32 specEpoch, uint32 sinceEpoch);
 
     error Waterfall_NotEarning(ClusterId clusterId);
     error Waterfall_ZeroAmount();
-    /// @notice `amountUsd6` is more than `limit`, what is left of all the income that a cluster can have.
+    /// @notice `amountUsd6` exceeds `limit`, the rest of the cluster's maximum lifetime income.
     error Waterfall_OverLimit(uint256 amountUsd6, uint256 limit);
     error Waterfall_UnsupportedStablecoin(address stablecoin, uint8 decimals, uint8 required);
     error Waterfall_NothingToWithdraw(ClusterId clusterId, address account);
@@ -117,34 +116,36 @@ interface IWaterfall is IRevenueSink {
     error Waterfall_TrancheOfAnotherCluster(address tranche, ClusterId trancheClusterId, ClusterId clusterId);
     error Waterfall_TrancheKnown(address tranche);
     error Waterfall_NotATranche(ClusterId clusterId, address tranche);
-    /// @notice Debt ranks before the holders, so it is appended before they can have bought: while Proposed.
+    /// @notice Debt ranks before the holders, so tranches can be added only while the cluster is Proposed, before any
+    ///         shares are sold.
     error Waterfall_TooLateForDebt(ClusterId clusterId);
-    /// @notice Applied is the specification of the epoch after `resolvedEpoch`, the last resolved one, already.
+    /// @notice The specification that starts at `specEpoch` is already applied, and no newer one can be applied yet.
+    ///         `resolvedEpoch` is the last resolved epoch.
     error Waterfall_NoSpecToApply(ClusterId clusterId, uint32 specEpoch, uint32 resolvedEpoch);
 
-    /// @notice Split what came in since the last distribution, and what reports have released. Open to all.
-    /// @return holdersUsd6 What was assigned to the holders.
+    /// @notice Distribute new income, and escrow that reports have released. Anyone can call.
+    /// @return holdersUsd6 The amount assigned to the holders.
     function distribute(ClusterId clusterId) external returns (uint256 holdersUsd6);
 
-    /// @notice Pay the operator what is final and covered of the operating cost. For the cluster's OPERATOR.
+    /// @notice Pay out the operating cost that is final and covered by income. Caller: the cluster's OPERATOR.
     function withdrawOperatingCost(ClusterId clusterId, address payee) external returns (uint256 amountUsd6);
 
-    /// @notice Pay a tranche what was assigned to it. Open to all; it goes to the tranche.
+    /// @notice Pay a tranche its assigned income. Anyone can call. The money always goes to the tranche.
     function withdrawTranche(ClusterId clusterId, address tranche) external returns (uint256 amountUsd6);
 
-    /// @notice Distribute, then draw from the replacement reserve for hardware. For the cluster's TRUSTEE. Once a retired
-    ///         cluster's last epoch is resolved there is nothing left to draw.
+    /// @notice Distribute, then draw from the replacement reserve for hardware. Caller: the cluster's TRUSTEE. Once a
+    ///         retired cluster's last epoch is resolved there is nothing left to draw.
     /// @param documentHash SHA-256 of the purchase document.
     function drawReserve(ClusterId clusterId, uint256 amountUsd6, address payee, bytes32 documentHash)
         external;
 
-    /// @notice Add a tranche below those there are, while the cluster is Proposed, so that whoever buys shares knows
-    ///         what ranks before them. For the cluster's ISSUER. At most MAX_TRANCHES.
+    /// @notice Add the most junior tranche, up to MAX_TRANCHES. The cluster must be Proposed, so that share buyers know
+    ///         all claims that rank before them. Caller: the cluster's ISSUER.
     function appendTranche(ClusterId clusterId, address tranche) external;
 
-    /// @notice Distribute, then take the reserve's share and target from the newest specification whose first epoch follows
-    ///         a resolved one, and book the cost up to it. Open to all. Costs do not wait for it: each epoch costs by the
-    ///         specification of its time.
+    /// @notice Distribute, then apply the newest specification that has taken effect and whose preceding epoch is
+    ///         resolved: use its reserve share and target, and checkpoint the cost before it. Anyone can call. Costs do
+    ///         not depend on this call: each epoch is priced by its own specification.
     function applySpec(ClusterId clusterId) external;
 
     function state(ClusterId clusterId) external view returns (WaterfallState memory);
@@ -155,7 +156,7 @@ interface IWaterfall is IRevenueSink {
         view
         returns (address[] memory tranches, uint256[] memory assignedUsd6, uint256[] memory paidUsd6);
 
-    /// @notice What the operator is due at this second: final cost, and the maximum for the time since.
+    /// @notice The operator's current due: final cost, plus the maximum for the time since.
     /// @return finalDown Final cost so far, rounded down.
     /// @return dueUp Final cost and maximum since, rounded up.
     function operatorDueUsd6(ClusterId clusterId) external view returns (uint256 finalDown, uint256 dueUp);

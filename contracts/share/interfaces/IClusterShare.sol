@@ -14,12 +14,12 @@ import {IERC7246} from "./IERC7246.sol";
 import {IERC7943Fungible} from "./IERC7943Fungible.sol";
 
 /// @notice The contracts that a share works with, fixed at its construction.
-/// @param identities Who may hold, and how much.
+/// @param identities The holding rules.
 /// @param waterfall The only account that funds.
-/// @param stablecoin What income is paid in; it must have 6 decimals.
+/// @param stablecoin The token for income; it must have 6 decimals.
 /// @param enforcement The only account that freezes, moves by order and recovers: the Enforcement contract.
 /// @param desk The only account that acts for a holder who signed: the HolderDesk contract.
-/// @param capital Told before a balance moves on closed books.
+/// @param capital Notified before a balance changes on closed books.
 struct ShareSystem {
     IAuthority authority;
     IClusterRegistry registry;
@@ -35,12 +35,12 @@ struct ShareSystem {
 ///         fundedUsd6 × scale = Σ claimed × scale + Σ earned + indexRemainder + unstreamed + fundingRemainder,
 ///         where Σ runs over all accounts that ever held (see `accountState`) and all interests in their income (see
 ///         `interestState`), and every term is in 1/scale.
-/// @param fundedUsd6 All that was ever paid in.
+/// @param fundedUsd6 Total paid in.
 /// @param index Income of one share unit since the start, in 2⁻⁷² × 10⁻⁶ dollars.
 /// @param indexRemainder Streamed, but too little to move the index: carried to the next change of supply or rate.
 /// @param unstreamed Still to stream, in 2⁻⁷² × 10⁻⁶ dollars.
 /// @param fundingRemainder Too little to move a rate: carried to the next funding, in 2⁻⁷² × 10⁻⁶ dollars.
-/// @param ratePerSecond What streams now to all holders together, in 2⁻⁵² × 10⁻⁶ dollars a second.
+/// @param ratePerSecond The current rate for all holders together, in 2⁻⁵² × 10⁻⁶ dollars per second.
 struct StreamState {
     uint256 fundedUsd6;
     uint256 index;
@@ -53,7 +53,7 @@ struct StreamState {
 /// @notice One holder at one second, exactly.
 /// @param balance Shares held, in the smallest unit.
 /// @param encumbered Of those, shares pledged or offered.
-/// @param frozen Shares held by order; may be more than the balance. 2^64 − 1 stands for all, and holds income too.
+/// @param frozen Shares frozen by order; may exceed the balance. 2^64 − 1 freezes all shares and the income.
 /// @param assigned Of the encumbered shares, those whose income goes to somebody else.
 /// @param claimedUsd6 Paid out so far, without assigned income.
 /// @param earned Earned and not paid out, in 2⁻⁷² × 10⁻⁶ dollars: the fraction of a unit is kept.
@@ -68,11 +68,11 @@ struct AccountState {
     address payee;
 }
 
-/// @notice What a taker has of an owner.
+/// @notice The shares that one owner has pledged to one taker.
 /// @param amount Shares encumbered.
 /// @param assigned Of those, shares whose income goes to `payee`.
 /// @param expiresAt Unix second from which the taker can deliver no more and anyone may release; 2^40 − 1 is never.
-/// @param payee Who earns the assigned income; the zero address while nothing is assigned.
+/// @param payee Receives the assigned income; the zero address while nothing is assigned.
 struct Encumbrance {
     uint64 amount;
     uint64 assigned;
@@ -84,35 +84,35 @@ struct Encumbrance {
 /// @notice A fraction of one GPU cluster: an ERC-20 (with ERC-2612 permits and ERC-5805 votes) whose holders earn
 ///         the cluster's net income by the second, in stablecoin, for as long as they hold.
 ///
-///         **The stream.** Each funding streams evenly from the second it arrives to an end at least STREAM_SECONDS
-///         later, rounded up to a multiple of BOUNDARY_SECONDS; the rate is the sum of the live fundings. A funding
-///         changes neither amount nor end of earlier money. A holder earns rate × balance / supply each second.
-///         Transfers and claims settle the two accounts that they touch and write nothing global; work is bounded
-///         after any silence. While the supply is zero the stream's clock stands still.
+///         **The stream.** Each funding streams evenly from its arrival to an end at least STREAM_SECONDS later,
+///         rounded up to a multiple of BOUNDARY_SECONDS. The rate is the sum over the live fundings. A new funding does
+///         not change the amount or end of earlier ones. A holder earns rate × balance / supply each second. Transfers
+///         and claims settle only the accounts involved and write no global state. Their gas is bounded however long
+///         the share was idle. The stream's clock stops while the supply is zero.
 ///
-///         **Claims** are pulled, by anyone, and go to the holder or to the payee that the holder set.
+///         **Claims** are pull payments. Anyone can trigger one; the money goes to the holder or the holder's payee.
 ///
-///         **Encumbrance** (ERC-7246). Shares are pledged without leaving their owner, who goes on earning and voting,
-///         to takers that hold ENCUMBRANCER_ROLE. A taker releases, or delivers with `transferFrom` to somebody who may
-///         receive, while it holds the role and until the expiry that the owner set. The owner can assign the
-///         income of encumbered shares, irrevocably while they are encumbered.
+///         **Encumbrance** (ERC-7246). An owner can pledge shares to a taker with ENCUMBRANCER_ROLE, and keeps holding
+///         them, earning and voting. The taker releases them, or delivers them to an eligible receiver with
+///         `transferFrom`. It can deliver while it has the role, until the expiry that the owner set. The owner can
+///         assign the income of encumbered shares. The assignment is irrevocable while they are encumbered.
 ///
-///         **Orders** (ERC-7943). Enforcement freezes, moves frozen shares, and recovers lost wallets. A freeze outranks an
-///         encumbrance: available = max(0, balance − encumbered − frozen), and where it reaches into encumbrances, newest
-///         first, only what it leaves of one can be delivered. A holder frozen whole (2^64 − 1) goes on earning and can
-///         take nothing out; nor can those with an interest in that income. An order that takes more than is
-///         unencumbered shrinks encumbrances, newest first, and calls no taker.
+///         **Orders** (ERC-7943). Enforcement freezes shares, moves frozen shares and recovers lost wallets. Available
+///         = max(0, balance − encumbered − frozen). A freeze has priority over encumbrances: where they overlap, it
+///         reduces the deliverable amounts, newest first. A holder who is completely frozen (2^64 − 1) keeps earning
+///         but cannot claim; nor can the payees of that holder's assigned income. An order that takes more than the
+///         unencumbered shares reduces encumbrances, newest first, without calling the takers.
 ///
-///         **The end.** When the cluster is retired the books are closed: shares move only by delivery or order, what was
-///         earned stays claimable for ever, and what still streams goes on to its end.
+///         **The end.** After the cluster is retired, the books are closed. Shares then move only by delivery or order.
+///         Earned income stays claimable without a deadline, and live fundings stream to their end.
 ///
-/// @dev Assumes of the stablecoin: 6 decimals; balances change by transfers alone, by the amount stated. Incoming
-///      amounts are measured by balance difference and refused if short. Outgoing transfers are the last thing a
-///      claim does. A stablecoin that blacklists a holder stops that holder's claims alone.
-///      Every move is put before `IHoldingRules.beforeMove`, whose refusals come through as they are.
+/// @dev Assumes that the stablecoin has 6 decimals, and that balances change only by transfers, by the stated amount.
+///      Incoming amounts are measured by balance difference and rejected if short. A claim transfers last. Blacklisting
+///      a holder blocks only that holder's claims. Every move calls `IHoldingRules.beforeMove`, whose errors bubble up
+///      unchanged.
 interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNotices, IMoveRefusals {
-    /// @notice Issue shares to eligible accounts, up to the authorised number, while the cluster is in Funding.
-    ///         For the cluster's ISSUER.
+    /// @notice Issue shares to eligible accounts, up to the authorised number, while the cluster is in Funding. Caller:
+    ///         the cluster's ISSUER.
     function issue(address[] calldata accounts, uint256[] calldata amounts) external;
 
     /// @notice Destroy `amount` of the caller's available shares. The supply must stay zero or at least MIN_SUPPLY.
@@ -122,49 +122,51 @@ interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNoti
     function fund(uint256 amountUsd6) external;
 
     /// @notice Pay the caller's whole units of earned income to the caller's payee.
-    /// @return amountUsd6 What was paid; never zero (NothingToClaim instead).
+    /// @return amountUsd6 The amount paid; never zero (NothingToClaim instead).
     function claim() external returns (uint256 amountUsd6);
 
-    /// @notice The same for `owner`, by anyone; it goes to the owner or the payee that the owner set.
+    /// @notice Pay `owner`'s income to the owner or the owner's payee. Anyone can call.
     function claimFor(address owner) external returns (uint256 amountUsd6);
 
-    /// @notice Pay `payee` the whole units of `owner`'s income that were assigned to `payee`, by anyone; if `payee` was
-    ///         recovered, its successor. Not while `owner` or who would be paid is frozen whole.
+    /// @notice Pay `payee` the whole units of income that `owner` assigned to it. If `payee` was recovered, pay its
+    ///         replacement. Reverts while `owner` or the recipient is completely frozen. Anyone can call.
     function claimAssigned(address owner, address payee) external returns (uint256 amountUsd6);
 
-    /// @notice Send the caller's later claims to `payee`; the zero address or the caller's own stands for the caller.
+    /// @notice Send the caller's future claims to `payee`. The zero address or the caller's own address resets it to
+    ///         the caller.
     function setPayee(address payee) external;
 
-    /// @notice As `encumber`, until `expiresAt` (Unix second) or until when it stands already if that is later.
-    ///         `encumber` alone never expires, and leaves the expiry of what stands already. What is over by then is
-    ///         released first.
+    /// @notice Like `encumber`, with an expiry (a Unix second). An existing encumbrance keeps its expiry if that is
+    ///         later. Plain `encumber` keeps an existing expiry, and otherwise never expires. Both first release an
+    ///         expired encumbrance.
     function encumberUntil(address taker, uint256 amount, uint40 expiresAt) external;
 
-    /// @notice Release, by anyone, what `owner` encumbered to `taker` when its time is over.
+    /// @notice Release `owner`'s expired encumbrance to `taker`. Anyone can call.
     function releaseExpired(address owner, address taker) external;
 
-    /// @notice Assign the income of `units` more of the shares that the caller encumbered to `taker`, to `payee`, from now
-    ///         on. It ends when and as far as the encumbrance does, never sooner. Not by a caller who is frozen whole.
+    /// @notice Assign to `payee` the future income of `units` more of the shares that the caller encumbered to `taker`.
+    ///         The assignment shrinks or ends only with the encumbrance. Reverts if the caller is completely frozen.
     function assignIncome(address taker, uint256 units, address payee) external;
 
-    /// @notice Move all that `lost` has to `replacement`: balance, frozen amount, encumbrances with their assigned income,
-    ///         income with its fraction, votes. Payee, delegate and allowances of `lost` are cleared. `lost` must be
-    ///         frozen whole; `replacement` must be able to receive and have no encumbrances. For Enforcement.
+    /// @notice Move all that `lost` has to `replacement`: balance, frozen amount, encumbrances with their assigned
+    ///         income, income with its fraction, votes. Payee, delegate and allowances of `lost` are cleared. `lost`
+    ///         must be completely frozen; `replacement` must be able to receive and have no encumbrances. Caller:
+    ///         Enforcement.
     function recover(address lost, address replacement) external;
 
-    /// @notice Close the books of a retired cluster, by anyone.
+    /// @notice Close the books of a retired cluster. Anyone can call.
     function closeBooks() external;
 
-    /// @notice Pay `owner`'s income to `recipient`, as `owner` has signed. For the HolderDesk.
+    /// @notice Pay `owner`'s income to `recipient`, as `owner` has signed. Caller: the HolderDesk.
     function claimTo(address owner, address recipient) external returns (uint256 amountUsd6);
 
-    /// @notice Set an allowance as `owner` has signed. For the HolderDesk.
+    /// @notice Set an allowance as `owner` has signed. Caller: the HolderDesk.
     function approveFor(address owner, address spender, uint256 amount) external;
 
-    /// @notice Delegate votes as `owner` has signed. For the HolderDesk.
+    /// @notice Delegate votes as `owner` has signed. Caller: the HolderDesk.
     function delegateFor(address owner, address delegatee) external;
 
-    /// @notice Encumber, and assign the income of `units` (0 for none), as `owner` has signed. For the HolderDesk.
+    /// @notice Encumber, and assign the income of `units` (0 for none), as `owner` has signed. Caller: the HolderDesk.
     function encumberFor(
         address owner,
         address taker,
@@ -175,7 +177,7 @@ interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNoti
     ) external;
 
     /// @notice Income of `owner` that a claim would pay now, in whole 10⁻⁶ dollars, rounded down. Assigned income is
-    ///         not in it. A holder that is frozen whole cannot take it out.
+    ///         not in it. A holder that is completely frozen cannot take it out.
     function claimableUsd6(address owner) external view returns (uint256);
 
     /// @notice Income of `owner` since the start: claimed and claimable, rounded down.
@@ -188,14 +190,14 @@ interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNoti
     function accountState(address owner) external view returns (AccountState memory);
     function streamState() external view returns (StreamState memory);
 
-    /// @notice The ends (stream time, Unix seconds) of the money that streams now and each one's rate in
-    ///         2⁻⁵² × 10⁻⁶ dollars a second; at most seven, soonest first.
+    /// @notice The end times of the live fundings (stream time, in seconds) and the rate that ends at each, in 2⁻⁵² ×
+    ///         10⁻⁶ dollars per second. At most seven, soonest first.
     function streamEnds() external view returns (uint256[] memory endsAt, uint256[] memory ratesPerSecond);
 
     /// @notice What `owner` encumbered to `taker`; zeros if nothing.
     function encumbranceOf(address owner, address taker) external view returns (Encumbrance memory);
 
-    /// @notice To whom `owner` has encumbered, oldest first; at most MAX_TAKERS.
+    /// @notice The takers of `owner`'s encumbrances, oldest first; at most MAX_TAKERS.
     function takersOf(address owner) external view returns (address[] memory);
 
     /// @notice `payee`'s interest in `owner`'s income.
@@ -207,7 +209,7 @@ interface IClusterShare is IERC20, IERC7943Fungible, IERC7246, IClusterShareNoti
         view
         returns (uint256 units, uint256 earned, uint256 claimed);
 
-    /// @notice To whom all that `lost` had was recovered; the zero address if it was not.
+    /// @notice The wallet that replaced `lost`; the zero address if `lost` was not recovered.
     function successorOf(address lost) external view returns (address);
 
     function booksClosed() external view returns (bool);

@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import {ClusterId} from "../../types/ClusterId.sol";
 
 /// @title IClusterShareNotices
-/// @notice The events and errors of a ClusterShare, apart because two contracts emit them: see IClusterShare.
+/// @notice The events and errors of IClusterShare. A separate interface, because two contracts emit them.
 interface IClusterShareNotices {
     /// @notice `amountUsd6` arrived and streams until `endsAt`; `fundedUsd6` arrived so far.
     /// @dev `endsAt` is in stream time, which is Unix time unless the supply was zero for a while.
@@ -13,8 +13,8 @@ interface IClusterShareNotices {
     event IncomeClaimed(
         address indexed owner, address indexed payee, uint256 amountUsd6, uint256 claimedUsd6
     );
-    /// @notice `amountUsd6` of `owner`'s income that was assigned to `payee` was paid, to it or who succeeded it;
-    ///         `claimedUsd6` so far.
+    /// @notice `amountUsd6` of the income that `owner` assigned was paid to `payee` or its replacement; `claimedUsd6`
+    ///         in total.
     event AssignedIncomeClaimed(
         address indexed owner, address indexed payee, uint256 amountUsd6, uint256 claimedUsd6
     );
@@ -23,7 +23,7 @@ interface IClusterShareNotices {
     event EncumbranceExtended(
         address indexed owner, address indexed taker, uint256 amount, uint256 expiresAt
     );
-    /// @notice Of what `owner` encumbered to `taker`, the income of `assigned` shares goes to `payee` now.
+    /// @notice The income of `assigned` of the shares that `owner` encumbered to `taker` now goes to `payee`.
     event IncomeAssigned(
         address indexed owner, address indexed taker, address indexed payee, uint256 assigned
     );
@@ -42,7 +42,7 @@ interface IClusterShareNotices {
     error ClusterShare_NotRetired(ClusterId clusterId);
     /// @notice The cluster is retired and its books are closed.
     error ClusterShare_BooksClosed(ClusterId clusterId);
-    /// @notice `amount` shares more were asked for; `limit` are authorised and not issued.
+    /// @notice `amount` exceeds `limit`, the authorised shares that are not yet issued.
     error ClusterShare_OverAuthorised(uint256 amount, uint256 limit);
     /// @notice The supply would be `supply`: not zero and below `minimum`.
     error ClusterShare_SupplyTooSmall(uint256 supply, uint256 minimum);
@@ -51,13 +51,14 @@ interface IClusterShareNotices {
     /// @notice Funding of `amountUsd6`, of which `received` arrived.
     error ClusterShare_FundingShort(uint256 amountUsd6, uint256 received);
     error ClusterShare_ZeroFunding();
-    /// @notice `amountUsd6` is more than `limit`, what is left of the total for which the index is sized.
+    /// @notice `amountUsd6` exceeds `limit`, the remaining capacity of the index.
     error ClusterShare_FundingOverLimit(uint256 amountUsd6, uint256 limit);
     error ClusterShare_UnsupportedStablecoin(address stablecoin, uint8 decimals, uint8 required);
     error ClusterShare_NothingToClaim(address owner);
-    /// @notice `owner` is frozen whole: their income stays where it is, also what others have assigned to them.
+    /// @notice `owner` is completely frozen and cannot be paid income, including income that others assigned to them.
     error ClusterShare_IncomeFrozen(address owner);
-    /// @notice Not the share contract itself; for assigned income neither the owner nor nobody.
+    /// @notice The payee cannot be the share contract. For assigned income, it also cannot be the owner or the zero
+    ///         address.
     error ClusterShare_InvalidPayee(address payee);
     error ClusterShare_LengthMismatch(uint256 accounts, uint256 amounts);
     /// @notice `taker` does not hold ENCUMBRANCER_ROLE.
@@ -68,15 +69,15 @@ interface IClusterShareNotices {
     error ClusterShare_ExpiryInPast(uint256 expiresAt, uint256 now_);
     /// @notice The encumbrance to `taker` ended at `expiresAt`.
     error ClusterShare_EncumbranceExpired(address owner, address taker, uint256 expiresAt);
-    /// @notice The encumbrance to `taker` stands until `expiresAt`.
+    /// @notice The encumbrance to `taker` does not expire until `expiresAt`.
     error ClusterShare_EncumbranceStands(address owner, address taker, uint256 expiresAt);
-    /// @notice The income of `units` shares is not free to assign: of what is encumbered to `taker`, `limit` is.
+    /// @notice `units` is zero or exceeds `limit`, the unassigned shares encumbered to `taker`.
     error ClusterShare_AssignmentOverEncumbrance(address taker, uint256 units, uint256 limit);
-    /// @notice The income of what is encumbered to `taker` is assigned to `payee`.
+    /// @notice The income of the shares encumbered to `taker` is already assigned to `payee`.
     error ClusterShare_AssignedToAnother(address taker, address payee);
-    /// @notice An order may take what is frozen: `frozen`, not `amount`.
+    /// @notice An order can take only frozen shares, and `amount` exceeds `frozen`.
     error ClusterShare_NotFrozen(address account, uint256 frozen, uint256 amount);
-    /// @notice `lost` is `replacement` or was recovered before, `replacement` was recovered or has encumbrances, or either
-    ///         is nobody.
+    /// @notice The wallets are the same, either is the zero address or was already recovered, or `replacement` has
+    ///         encumbrances or is the share.
     error ClusterShare_CannotRecover(address lost, address replacement);
 }

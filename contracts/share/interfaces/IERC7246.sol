@@ -21,9 +21,9 @@ interface IERC7246 {
     /// @notice Encumber `amount` more of the caller's available tokens to `taker`.
     function encumber(address taker, uint256 amount) external;
 
-    /// @notice The same for `owner`, whose allowance to the caller it spends.
+    /// @notice Like `encumber`, for `owner`'s tokens. Spends the caller's allowance.
     function encumberFrom(address owner, address taker, uint256 amount) external;
 
-    /// @notice Give up `amount` of what `owner` encumbered to the caller, or what is left of it.
+    /// @notice Release up to `amount` of the tokens that `owner` encumbered to the caller.
     function release(address owner, uint256 amount) external;
 }

@@ -4,8 +4,8 @@ pragma solidity 0.8.37;
 import {IERC165} from "@openzeppelin/contracts/utils/introspection/IERC165.sol";
 
 /// @title IERC7943Fungible
-/// @notice ERC-7943 for fungible tokens, as in its text under review of 2026: eligibility is asked by `canSend` and
-///         `canReceive` (one `canTransact` in OpenZeppelin's community contracts). Interface id 0x3edbb4c4.
+/// @notice ERC-7943 (Final) for fungible tokens, interface id 0x3edbb4c4. `canSend` and `canReceive` check eligibility;
+///         drafts and OpenZeppelin's community contracts have a single `canTransact` instead.
 interface IERC7943Fungible is IERC165 {
     /// @notice `amount` was moved by order.
     event ForcedTransfer(address indexed from, address indexed to, uint256 amount);
@@ -18,13 +18,13 @@ interface IERC7943Fungible is IERC165 {
     /// @notice `amount` is within `account`'s balance, of which `unfrozen` is not frozen.
     error ERC7943InsufficientUnfrozenBalance(address account, uint256 amount, uint256 unfrozen);
 
-    /// @notice Move `amount` by order, whatever `from` may send. `to` must be able to receive it.
+    /// @notice Move `amount` by legal order, even if `from` may not send. `to` must be able to receive it.
     function forcedTransfer(address from, address to, uint256 amount) external returns (bool result);
 
-    /// @notice Make `amount` of `account`'s tokens frozen, in place of what was; it may be more than the balance.
+    /// @notice Set the frozen amount of `account`, replacing the previous one. It may exceed the balance.
     function setFrozenTokens(address account, uint256 amount) external returns (bool result);
 
-    /// @notice Whether `account` may send at all. Never reverts, as all views below.
+    /// @notice Whether `account` may send at all. Like all views below, it never reverts.
     function canSend(address account) external view returns (bool allowed);
 
     /// @notice Whether `account` may receive at all.

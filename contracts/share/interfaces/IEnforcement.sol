@@ -9,7 +9,8 @@ enum OrderKind {
     Recovery
 }
 
-/// @notice Where an order is: Proposed → Confirmed → Executed, or Cancelled from either of the first two. None is no order.
+/// @notice An order's status: Proposed → Confirmed → Executed. It can be Cancelled until it is executed. None means no
+///         order.
 enum OrderStatus {
     None,
     Proposed,
@@ -19,11 +20,11 @@ enum OrderStatus {
 }
 
 /// @notice A freeze in force.
-/// @param amount Frozen in all, as the share has it; 2^64 − 1 stands for all, and holds income too.
-/// @param confirmedAmount Of that, what the trustee has confirmed: it stays until the trustee lifts it.
+/// @param amount The total frozen amount, read from the share. 2^64 − 1 freezes all shares and the income.
+/// @param confirmedAmount The part that the trustee has confirmed. It stays until the trustee lifts it.
 /// @param expiresAt Unix second from which anyone may let the rest lapse; 0 while nothing is unconfirmed.
-/// @param notBefore Unix second before which the transfer agent cannot freeze beyond what is confirmed again.
-/// @param heldAsBlocked Whether `freezeBlocked` has acted on the account: it does so once.
+/// @param notBefore Unix second from which the transfer agent can again freeze more than the confirmed amount.
+/// @param heldAsBlocked Whether `freezeBlocked` was used on the account. It works only once.
 struct Freeze {
     uint64 amount;
     uint64 confirmedAmount;
@@ -36,9 +37,9 @@ struct Freeze {
 /// @param executableAt Unix second from which it can be executed, if confirmed.
 /// @param expiresAt Unix second from which it can be neither confirmed nor executed.
 /// @param amount Shares to move; 0 for a recovery, which moves everything.
-/// @param owner Whose shares; for a recovery the lost wallet.
-/// @param to Who receives them; for a recovery the wallet that replaces it.
-/// @param reference_ Digest of the legal document that it rests on.
+/// @param owner The owner of the shares; for a recovery, the lost wallet.
+/// @param to The receiver; for a recovery, the replacement wallet.
+/// @param reference_ Digest of the supporting legal document.
 struct Order {
     ClusterId clusterId;
     OrderKind kind;
@@ -52,26 +53,26 @@ struct Order {
 }
 
 /// @title Enforcement
-/// @notice What the law asks of a share: freezes that act at once but not for ever, and forced transfers and recoveries
-///         that take two signatures and time. The only account that shares obey in this; of all clusters.
+/// @notice Carries out legal orders on the shares of all clusters. Freezes apply at once but expire. Forced transfers
+///         and recoveries need two signatures and a delay. Shares accept these calls only from this contract.
 ///
-///         **Freezes.** The cluster's TRANSFER_AGENT freezes at once. FREEZE_SECONDS after the first share that the TRUSTEE,
-///         whom the issuer does not appoint, has not confirmed, anyone may let all that is unconfirmed lapse;
-///         freezing more does not put that off. However an unconfirmed freeze ends but by confirmation, the agent
-///         cannot freeze more of the account for FREEZE_COOLDOWN, unless the trustee waives that. So the agent alone holds
-///         nobody longer than FREEZE_SECONDS at a time, the trustee alone nobody at all but those that are frozen.
+///         **Freezes.** The cluster's TRANSFER_AGENT can freeze at once. The TRUSTEE, whom the issuer does not appoint,
+///         can confirm the freeze. FREEZE_SECONDS after the first unconfirmed share was frozen, anyone can lift the
+///         unconfirmed part. Freezing more does not extend that time. If a freeze ends without confirmation, the agent
+///         cannot freeze more of that account for FREEZE_COOLDOWN, unless the trustee waives the wait. The agent alone
+///         can therefore freeze for at most FREEZE_SECONDS at a time, and the trustee alone can only prolong an
+///         existing freeze.
 ///
-///         **Orders.** The TRANSFER_AGENT proposes with the digest of the legal document, the TRUSTEE confirms, and once the
-///         delay of its kind since the proposal is over (FORCED_TRANSFER_DELAY, RECOVERY_DELAY) anyone executes it,
-///         within ORDER_LIFE. Either office can cancel. A forced transfer takes frozen shares only, unconfirmed ones
-///         first. A recovery needs the lost wallet frozen whole, and both wallets attested to one investor; the
-///         replacement is then frozen whole under the terms of both, and the lost wallet is blocked in every
-///         share: anyone may have it frozen whole where it was not recovered yet.
-/// @dev Whoever holds both powers over a cluster acts for both offices: the registrar, who appoints trustees, is to see
-///      that nobody does. Assumes that registered shares are those of the release: they are called while an order is
-///      executed, after everything here is written.
+///         **Orders.** The TRANSFER_AGENT proposes an order with the digest of the legal document, and the TRUSTEE
+///         confirms it. After a delay from the proposal (FORCED_TRANSFER_DELAY or RECOVERY_DELAY), anyone can execute
+///         it within ORDER_LIFE. Either role can cancel it. A forced transfer takes only frozen shares, unconfirmed
+///         ones first. For a recovery, the lost wallet must be completely frozen and both wallets attested to the same
+///         investor. The replacement is then completely frozen under the combined terms of both. The lost wallet is
+///         blocked in every share, and anyone can freeze it in the shares where it is not yet recovered.
+/// @dev An account with both roles could act alone. The registrar, who appoints trustees, must prevent that. Assumes
+///      that registered shares run the released code. An order calls the share only after all state here is written.
 interface IEnforcement {
-    /// @notice `amount` of `account` is frozen now; what is not confirmed, until `expiresAt`.
+    /// @notice `amount` of `account`'s shares is now frozen. The unconfirmed part expires at `expiresAt`.
     event AccountFrozen(
         ClusterId indexed clusterId,
         address indexed account,
@@ -80,7 +81,7 @@ interface IEnforcement {
         uint256 expiresAt,
         bytes32 reference_
     );
-    /// @notice `account`, which is blocked in every share, is frozen whole until the trustee lifts it.
+    /// @notice `account`, which is blocked in every share, is completely frozen until the trustee lifts it.
     event BlockedAccountFrozen(ClusterId indexed clusterId, address indexed account, address indexed actor);
     event FreezeConfirmed(
         ClusterId indexed clusterId, address indexed account, address indexed actor, uint256 confirmedAmount
@@ -95,8 +96,8 @@ interface IEnforcement {
     );
     /// @notice The transfer agent may freeze `account` again at once.
     event CooldownWaived(ClusterId indexed clusterId, address indexed account, address indexed actor);
-    /// @notice With what `lost` had, its freeze went to `replacement`, which is frozen whole: `confirmedAmount` until the
-    ///         trustee lifts it, the rest until `expiresAt`.
+    /// @notice A recovery moved the freeze from `lost` to `replacement`, which is now completely frozen.
+    ///         `confirmedAmount` stays until the trustee lifts it, the rest until `expiresAt`.
     event FreezeMoved(
         ClusterId indexed clusterId,
         address indexed lost,
@@ -121,18 +122,18 @@ interface IEnforcement {
     error Enforcement_FreezeTooSoon(uint256 notBefore);
     /// @notice The unconfirmed freeze was over at `expiresAt` and can only lapse, be lifted or be confirmed.
     error Enforcement_FreezeOver(uint256 expiresAt);
-    /// @notice `amount` is to be confirmed: not more than the `confirmed`, or more than the `frozen`.
+    /// @notice `amount` must be above `confirmed` and at most `frozen`.
     error Enforcement_ConfirmationOutOfRange(uint256 amount, uint256 confirmed, uint256 frozen);
-    /// @notice `confirmed` of the freeze is the trustee's to lift; it would be `amount`.
+    /// @notice Only the trustee can lower the freeze below `confirmed`; `amount` was requested.
     error Enforcement_ConfirmedFreeze(uint256 amount, uint256 confirmed);
-    /// @notice Nothing of the freeze lapses before `expiresAt` (0: ever).
+    /// @notice The freeze cannot lapse before `expiresAt`; 0 means never.
     error Enforcement_FreezeStands(uint256 expiresAt);
     error Enforcement_NoCooldown(ClusterId clusterId, address account);
     /// @notice `account` may send: it is not blocked.
     error Enforcement_NotBlocked(address account);
-    /// @notice The account was frozen as blocked before, or what it had was recovered.
+    /// @notice `freezeBlocked` was already used on the account, or the account was recovered.
     error Enforcement_HeldBefore(ClusterId clusterId, address account);
-    /// @notice `amount` is zero, or more than `limit`, all shares that there are.
+    /// @notice `amount` is zero or exceeds `limit`, the total supply.
     error Enforcement_AmountOutOfRange(uint256 amount, uint256 limit);
     error Enforcement_InvalidParties(address owner, address to);
     /// @notice The two wallets are not attested to one investor.
@@ -144,35 +145,38 @@ interface IEnforcement {
     error Enforcement_AlreadyConfirmed(uint256 orderId);
     error Enforcement_TooEarly(uint256 executableAt);
     error Enforcement_TooLate(uint256 expiresAt);
-    /// @notice An order takes what is frozen: `frozen`, not `amount`.
+    /// @notice An order can take only frozen shares, and `amount` exceeds `frozen`.
     error Enforcement_NotFrozen(address account, uint256 amount, uint256 frozen);
     /// @notice `account` holds neither power over `clusterId`.
     error Enforcement_NotAnOffice(address account, ClusterId clusterId);
 
-    /// @notice Raise what is frozen of `account` to `amount` (2^64 − 1 or more: all of it, and its income). For the
-    ///         cluster's TRANSFER_AGENT.
+    /// @notice Raise the frozen amount of `account` to `amount`. 2^64 − 1 or more freezes all its shares and its
+    ///         income. Caller: the cluster's TRANSFER_AGENT.
     function freeze(ClusterId clusterId, address account, uint256 amount, bytes32 reference_) external;
 
-    /// @notice Freeze `account` whole, which is blocked in every share since it was lost, so that it cannot take income
-    ///         out of a share where it was not recovered yet. It stands until the trustee lifts it or the account is
-    ///         recovered. Once an account; open to all.
+    /// @notice Completely freeze a lost, blocked wallet, so that it cannot claim income from a share where it is not
+    ///         yet recovered. The freeze lasts until the trustee lifts it or the wallet is recovered. Anyone can call,
+    ///         once per account.
     function freezeBlocked(ClusterId clusterId, address account) external;
 
-    /// @notice Let `amount` of what is frozen stand until it is lifted. For the cluster's TRUSTEE.
-    /// @param amount More than was confirmed before, and at most what is frozen: whatever was frozen unseen is left out.
+    /// @notice Confirm `amount` of a freeze, so that it lasts until it is lifted. Caller: the cluster's TRUSTEE.
+    /// @param amount Above the confirmed amount and at most the frozen one. It is explicit, so the trustee never
+    ///        confirms an increase unseen.
     function confirmFreeze(ClusterId clusterId, address account, uint256 amount) external;
 
-    /// @notice Lower what is frozen to `amount`. The TRANSFER_AGENT down to what is confirmed, the TRUSTEE to anything.
+    /// @notice Lower the frozen amount to `amount`. The TRANSFER_AGENT can go down to the confirmed amount, the TRUSTEE
+    ///         to zero.
     function unfreeze(ClusterId clusterId, address account, uint256 amount) external;
 
-    /// @notice Lower an unconfirmed freeze whose time is over to what is confirmed. Open to all.
+    /// @notice Lift the unconfirmed part of an expired freeze. Anyone can call.
     function lapseFreeze(ClusterId clusterId, address account) external;
 
-    /// @notice Let the transfer agent freeze `account` again before FREEZE_COOLDOWN is over. For the cluster's TRUSTEE.
+    /// @notice Let the transfer agent freeze `account` again before FREEZE_COOLDOWN is over. Caller: the cluster's
+    ///         TRUSTEE.
     function waiveCooldown(ClusterId clusterId, address account) external;
 
     /// @notice Propose to move `amount` of `owner`'s frozen shares to `to`, who must be able to receive them when it is
-    ///         executed. For the cluster's TRANSFER_AGENT.
+    ///         executed. Caller: the cluster's TRANSFER_AGENT.
     function proposeForcedTransfer(
         ClusterId clusterId,
         address owner,
@@ -181,20 +185,21 @@ interface IEnforcement {
         bytes32 reference_
     ) external returns (uint256 orderId);
 
-    /// @notice Propose to move all that `lost` has to `replacement`, another wallet of the same investor. For the cluster's
-    ///         TRANSFER_AGENT, who had better freeze `lost` before. `lost` may have income and no balance.
+    /// @notice Propose to move everything from `lost` to `replacement`, another wallet of the same investor. Caller:
+    ///         the cluster's TRANSFER_AGENT. The agent should freeze `lost` first. `lost` may have income but no
+    ///         balance.
     function proposeRecovery(ClusterId clusterId, address lost, address replacement, bytes32 reference_)
         external
         returns (uint256 orderId);
 
-    /// @notice For the TRUSTEE of the order's cluster.
+    /// @notice Confirm a proposed order. Caller: the TRUSTEE of the order's cluster.
     function confirmOrder(uint256 orderId) external;
 
-    /// @notice For the TRANSFER_AGENT or the TRUSTEE of the order's cluster.
+    /// @notice Cancel an open order. Caller: the TRANSFER_AGENT or the TRUSTEE of the order's cluster.
     function cancelOrder(uint256 orderId) external;
 
-    /// @notice Open to all, once the order is confirmed and its delay is over. What the share or the holding rules
-    ///         refuse comes through as it is, and can be tried again.
+    /// @notice Execute a confirmed order after its delay. Anyone can call. Errors of the share and the holding rules
+    ///         bubble up unchanged, and the call can be retried.
     function executeOrder(uint256 orderId) external;
 
     function freezeOf(ClusterId clusterId, address account) external view returns (Freeze memory);

@@ -3,11 +3,12 @@ pragma solidity 0.8.37;
 
 import {ClusterId} from "../../types/ClusterId.sol";
 
-/// @notice What a holder signs to be paid by a relayer. EIP-712 type of the same name, as the three below, with ClusterId
-///         as uint32; domain ("Rackstream HolderDesk", "1", chain id, this contract).
+/// @notice A holder's signed request to claim through a relayer. This struct and the three below are EIP-712 types of
+///         the same names, with ClusterId as uint32, in the domain ("Rackstream HolderDesk", "1", chain id, this
+///         contract).
 /// @param recipient Who is paid; the zero address stands for the holder's payee in each share.
-/// @param nonce Any 32 bytes that the owner has not used; each counts once, in whatever order.
-/// @param deadline Last Unix second at which it counts.
+/// @param nonce Any 32 bytes that the owner has not used. Nonces are single-use and unordered.
+/// @param deadline Last Unix second at which the signature is valid.
 struct ClaimAuthorization {
     address owner;
     address recipient;
@@ -48,19 +49,19 @@ struct DelegationAuthorization {
 }
 
 /// @title HolderDesk
-/// @notice What a holder can have done without paying gas, or in many clusters at once. Signatures are of an EOA or, by
-///         ERC-1271, of a smart account. Anyone may bring them; nobody can change what they say. Shares trust this
-///         contract to have checked them, and let it do nothing else. What a wallet signs that was recovered in a cluster
-///         counts for nothing there.
+/// @notice Lets holders act without paying gas, or in many clusters at once. It accepts signatures of EOAs and of smart
+///         accounts (ERC-1271). Anyone can submit a signed request, but nobody can alter it. Shares trust this contract
+///         to verify the signatures, and grant it no other rights. A wallet's signatures are void in a cluster where it
+///         was recovered.
 ///
-///         **Claims** in many clusters are independent: one that fails pays nothing and stops none of the others. Each is
-///         given CLAIM_GAS at least and at most, so that whoever brings it can make none fail by too little gas, and none can
-///         use up what is for the others. A signed claim that would pay nothing is refused and can be brought again.
+///         **Claims** in a batch are independent: a failed one pays nothing and does not stop the others. Each gets
+///         exactly CLAIM_GAS, so the submitter cannot starve one of gas, and no claim can use up the others' gas. A
+///         signed claim that would pay nothing reverts and can be submitted again.
 interface IHolderDesk {
     event AuthorizationUsed(address indexed owner, bytes32 indexed nonce);
     event AuthorizationCancelled(address indexed owner, bytes32 indexed nonce);
-    /// @notice A claim in one of several clusters failed and did not stop the others: `reason` is what it reverted with,
-    ///         up to 256 bytes. There is no such event where there was nothing to claim.
+    /// @notice One claim of a batch failed, and the others continued. `reason` is its revert data, up to 256 bytes. Not
+    ///         emitted if there was nothing to claim.
     event ClaimSkipped(ClusterId indexed clusterId, address indexed owner, bytes reason);
 
     error HolderDesk_NoShare(ClusterId clusterId);
@@ -73,11 +74,11 @@ interface IHolderDesk {
     /// @notice Stablecoin sent to `recipient`, a share or this contract, would be lost.
     error HolderDesk_InvalidRecipient(address recipient);
     error HolderDesk_NothingToClaim(address owner);
-    /// @notice `gasLeft` is left before a claim that is to have as much as `limit` allows for.
+    /// @notice Only `gasLeft` remains before a claim, but `limit` is required.
     error HolderDesk_TooLittleGas(uint256 gasLeft, uint256 limit);
 
-    /// @notice Pay `owner`'s income of many clusters to their payees. Open to all.
-    /// @return amountsUsd6 What was paid of each cluster, 0 where nothing could be.
+    /// @notice Pay `owner`'s income of many clusters to their payees. Anyone can call.
+    /// @return amountsUsd6 The amount paid for each cluster; 0 if nothing could be paid.
     function claimMany(address owner, ClusterId[] calldata clusterIds)
         external
         returns (uint256[] memory amountsUsd6);
@@ -87,7 +88,8 @@ interface IHolderDesk {
         external
         returns (uint256[] memory amountsUsd6);
 
-    /// @notice Encumber the signer's shares, and assign income of them, as `encumberUntil` and `assignIncome` of the share.
+    /// @notice Encumber the signer's shares and assign their income, like the share's `encumberUntil` and
+    ///         `assignIncome`.
     function encumberWithAuthorization(
         EncumbranceAuthorization calldata authorization,
         bytes calldata signature
@@ -117,8 +119,8 @@ interface IHolderDesk {
     function allowanceDigest(AllowanceAuthorization calldata authorization) external view returns (bytes32);
     function delegationDigest(DelegationAuthorization calldata authorization) external view returns (bytes32);
 
-    /// @notice Why `amount` of a cluster's shares cannot go from `from` to `to` by `transfer` now, in words that a wallet
-    ///         can show; empty if and only if they can.
+    /// @notice Why `amount` of a cluster's shares cannot go from `from` to `to` by `transfer` now, in words that a
+    ///         wallet can show; empty if and only if they can.
     function whyNot(ClusterId clusterId, address from, address to, uint256 amount)
         external
         view
