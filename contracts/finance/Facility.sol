@@ -59,7 +59,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @notice Minimum vault shares of the first deposit. It bounds the value that rounding can move between lenders.
     uint256 public constant MIN_SUPPLY = 1e6;
 
-    /// @notice The first deposit makes the terms final, so it must bring this part of the principal, in 1/10,000.
+    /// @notice Minimum first deposit, in 1/10,000 of the principal for the accepted GPUs; see `minMint`.
     uint256 public constant MIN_FIRST_DEPOSIT_BPS = 1000;
 
     uint8 private constant STABLECOIN_DECIMALS = 6;
@@ -546,7 +546,11 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @inheritdoc ILendingVault
     function minMint() public view returns (uint256 shares) {
         if (totalSupply() != 0) return 1;
-        return MIN_SUPPLY.max(uint256(_book.limitUsd6) * MIN_FIRST_DEPOSIT_BPS / BPS);
+        shares = uint256(_book.limitUsd6) * MIN_FIRST_DEPOSIT_BPS / BPS;
+        // Loans pay only for accepted GPUs. Without scaling, a small first delivery could not be financed.
+        Hardware memory hardware = IVehicle(vehicle).hardware();
+        if (hardware.acceptedGpus != 0) shares = shares * hardware.acceptedGpus / hardware.plannedGpus;
+        return MIN_SUPPLY.max(shares);
     }
 
     /// @inheritdoc IERC4626

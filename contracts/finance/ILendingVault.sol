@@ -171,8 +171,9 @@ interface ILendingVault is IFacility, IERC4626 {
     /// @notice The amount that can be lent now, and the constraint that limits it.
     function lendable() external view returns (uint256 amountUsd6, LendingLimit limit);
 
-    /// @notice Minimum number of vault shares that a deposit must bring now. The first deposit brings as many as it has
-    ///         10⁻⁶ dollars, and at least a tenth of the principal: it makes the terms final.
+    /// @notice The minimum number of vault shares that a deposit must mint now. The first deposit mints one per 10⁻⁶
+    ///         dollars and makes the terms final. It must be at least a dollar, and a tenth of principal × accepted ÷
+    ///         planned GPUs, rounded down. Until a test has passed, this view counts all planned GPUs.
     function minMint() external view returns (uint256 shares);
 
     function loan() external view returns (LoanState memory);

@@ -188,8 +188,9 @@ interface IVehicle {
 
     // ------------------------------------------------------------------ routine
 
-    /// @notice Schedule a specification with other roots, tariff or contracted rate up to the charter's, or another
-    ///         number of GPUs, up to the plan and, once the cluster is live, no fewer than now. Caller: the TRUSTEE.
+    /// @notice Schedule a routine change of the specification: new roots, a tariff and contracted rate up to the
+    ///         charter's caps, or a GPU count up to the plan. Once the cluster is live, the count cannot fall. A value
+    ///         that the offices have raised above its cap can stay, but cannot rise further. Caller: the TRUSTEE.
     function scheduleSpec(uint32 fromEpoch, ClusterSpec calldata spec) external;
 
     /// @notice Withdraw the scheduled specification, unless it is the cluster's first. Caller: the TRUSTEE.

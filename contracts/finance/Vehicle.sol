@@ -213,13 +213,19 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         if (keccak256(abi.encode(rest)) != keccak256(abi.encode(current))) revert Vehicle_NotRoutine();
         // Until the cluster is live, nobody has lent against GPUs that could go missing.
         uint256 fewest = _test.epoch == 0 ? 1 : current.gpuCount;
-        _check("gpuCount", spec.gpuCount, fewest, _hardware.plannedGpus);
-        _check("tariffUsd6PerKwh", spec.tariffUsd6PerKwh, 0, _maxTariffUsd6PerKwh);
+        // A value that the offices have raised above its cap must not block the replacement of a GPU.
+        _check("gpuCount", spec.gpuCount, fewest, Math.max(_hardware.plannedGpus, current.gpuCount));
+        _check(
+            "tariffUsd6PerKwh",
+            spec.tariffUsd6PerKwh,
+            0,
+            Math.max(_maxTariffUsd6PerKwh, current.tariffUsd6PerKwh)
+        );
         _check(
             "contractedRateUsd6PerGpuHour",
             spec.contractedRateUsd6PerGpuHour,
             0,
-            _maxContractedRateUsd6PerGpuHour
+            Math.max(_maxContractedRateUsd6PerGpuHour, current.contractedRateUsd6PerGpuHour)
         );
         REGISTRY.scheduleSpec(clusterId, fromEpoch, spec);
     }

@@ -129,7 +129,12 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         Costs storage costs = _costs[clusterId];
         costs.share = IClusterShare(cluster.share);
         costs.baseEpoch = cluster.firstEpoch - 1;
-        _takeSpec(clusterId, cluster.firstEpoch);
+        _takeSpec(clusterId, _notAfterNow(cluster.firstEpoch));
+    }
+
+    /// @dev The issuer can still withdraw or replace a future epoch's specification, so it must not be cached.
+    function _notAfterNow(uint256 epoch) private view returns (uint256) {
+        return Math.min(epoch, Epochs.epochAt(block.timestamp));
     }
 
     function _takeSpec(ClusterId clusterId, uint256 epoch) private {
@@ -159,7 +164,7 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         _distribute(clusterId);
         Costs storage costs = _costs[clusterId];
         uint256 resolved = ORACLE.resolvedEpoch(clusterId);
-        uint32 specEpoch = REGISTRY.specEpochAt(clusterId, resolved + 1);
+        uint32 specEpoch = REGISTRY.specEpochAt(clusterId, _notAfterNow(resolved + 1));
         if (specEpoch == costs.specEpoch) {
             revert Waterfall_NoSpecToApply(clusterId, specEpoch, uint32(resolved));
         }

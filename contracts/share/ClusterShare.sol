@@ -341,7 +341,12 @@ contract ClusterShare is ShareBase, IClusterShare {
         SharesWord shares = _holdings[from].shares;
         // The holding rules would treat the zero address as an issue or a burn.
         bool isTransfer = from != address(0) && to != address(0) && to != address(this);
-        if (!isTransfer || _index.closed || amount > shares.available()) return false;
+        if (!isTransfer) return false;
+        // On closed books, only a taker's `transferFrom` succeeds.
+        if (_index.closed && _encumbrances[from][msg.sender].amount == 0) return false;
+        if (shares.frozen() != 0 && amount > Math.saturatingSub(shares.balance(), shares.frozen())) {
+            return false;
+        }
         // slither-disable-next-line unused-return
         (Refusal refusal,) = IDENTITIES.refusalOf(
             address(this), from, to, amount, shares.balance(), _holdings[to].shares.balance()

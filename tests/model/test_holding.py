@@ -201,13 +201,14 @@ def try_acts(stage: Stage, state: HoldingModel, amount: int) -> int:
             lambda: state.deliver(stage.newer, amount),
         ),
     ]
-    can_transfer = foretold(lambda: state.transfer(amount))[0] is not None
+    can_transfer = state.frozen == 0 or amount <= max(0, state.balance - state.frozen)
     assert stage.ask("canTransfer", holder, receiver, amount) == can_transfer
     for call, act in acts:
         after, refusal = foretold(act)
         assert stage.refusal(*call) == refusal, (call, state)
         if after is None:
             continue
+        assert can_transfer or call[1] == "forcedTransfer", "ERC-7943 forbids this transfer"
         before = stage.incomes()
         with stage.node.undone():
             stage.act(*call)

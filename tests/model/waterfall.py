@@ -120,7 +120,7 @@ class WaterfallModel:
 
     @property
     def can_apply(self) -> bool:
-        return self.in_force(self.resolved + 1) != self.applied
+        return self.in_force(min(self.resolved + 1, self.epoch)) != self.applied
 
     # -------------------------------------------------------------- dues
 
@@ -165,9 +165,9 @@ class WaterfallModel:
     # -------------------------------------------------------------- what happens
 
     def open(self) -> None:
-        """The first use takes the specification in force in the first epoch."""
+        """The first use takes the specification of the first epoch; before it, the present one."""
         if self.applied is None:
-            self.applied = self.in_force(self.first_epoch)
+            self.applied = self.in_force(min(self.first_epoch, self.epoch))
 
     def report(self, epoch: int, watt_hours: int, at: int) -> None:
         """It is Final now, and was posted at second `at`."""
@@ -199,4 +199,4 @@ class WaterfallModel:
 
     def apply_spec(self) -> None:
         self.distribute()
-        self.applied = self.in_force(self.resolved + 1)
+        self.applied = self.in_force(min(self.resolved + 1, self.epoch))

@@ -33,6 +33,8 @@ interface IERC7943Fungible is IERC165 {
     /// @notice The frozen amount; it may be more than the balance.
     function getFrozenTokens(address account) external view returns (uint256 amount);
 
-    /// @notice Whether no rule stands in the way of this transfer now.
+    /// @notice Whether the token's rules allow this transfer now. If any of `from`'s tokens are frozen, `amount` must
+    ///         not exceed the unfrozen balance. Balances, allowances and encumbrances are not otherwise checked, so an
+    ///         allowed transfer can still revert.
     function canTransfer(address from, address to, uint256 amount) external view returns (bool allowed);
 }

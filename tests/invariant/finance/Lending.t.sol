@@ -172,12 +172,22 @@ contract LendingTest is LoanFixture {
         _lend(senior, ALICE, 1e6);
     }
 
-    /// @dev Less than a first deposit can be lent while few GPUs are accepted.
+    function test_deposit__first_with_few_gpus_accepted__is_a_tenth_of_their_part() external {
+        _openLinear(senior, PRINCIPAL, 0, 36);
+        vehicle.setHardware(64, 0, 0, uint64(PRICE), PRICE / 2);
+        require(senior.minMint() == 128_000e6, "before the first test, the plan counts");
+        vehicle.setHardware(64, 3, uint40(time), uint64(PRICE), PRICE / 2);
+        require(senior.maxDeposit(ALICE) == 60_000e6, "three accepted GPUs cannot be paid");
+        _refuseSmall(6000e6 - 1, 6000e6);
+        _lend(senior, ALICE, 6000e6);
+    }
+
+    /// @dev Shares have paid for nearly everything. The small rest must not make the terms final.
     function test_max_deposit__less_than_the_first_deposit__is_zero() external {
         _openLinear(senior, PRINCIPAL, 0, 36);
-        vehicle.setHardware(64, 3, uint40(time), uint64(PRICE), 0);
+        vehicle.setHardware(64, 64, uint40(time), uint64(PRICE), PRICE - 5e6);
         (uint256 amount, LendingLimit limit) = senior.lendable();
-        require(amount != 0 && limit == LendingLimit.LoanToValue, "nothing can be lent");
+        require(amount == 5e6 && limit == LendingLimit.HardwarePrice, "nothing can be lent");
         require(amount < senior.minMint() && senior.maxDeposit(ALICE) == 0, "the view promises more");
     }
 

@@ -128,6 +128,42 @@ contract VehicleTest is FinanceFixture {
         vehicle.withdrawSpec();
     }
 
+    function test_scheduleSpec__offices_went_beyond_the_charter__the_trustee_still_replaces_gpus() external {
+        _sell();
+        _install(GPUS);
+        ClusterSpec memory spec = _spec();
+        (spec.gpuCount, spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour) = (72, 150_000, 400_000);
+        uint32 from = uint32(time / 1 hours + 200);
+        bytes memory data = abi.encodeCall(registry.scheduleSpec, (cluster, from, spec));
+        _consent(SPONSOR, address(registry), data);
+        _consent(TRUSTEE, address(registry), data);
+        vehicle.act(address(registry), data);
+        _warp(uint256(from) * 1 hours);
+
+        spec.gpuSetRoot = bytes32(uint256(9));
+        vm.prank(TRUSTEE);
+        vehicle.scheduleSpec(from + 1, spec);
+        _warp(time + 1 hours);
+        (ClusterSpec memory current,) = registry.specAt(cluster, from + 1);
+        require(current.gpuSetRoot == spec.gpuSetRoot, "the GPU was not replaced");
+
+        ++spec.contractedRateUsd6PerGpuHour;
+        _refuseSpec(spec, "contractedRateUsd6PerGpuHour", 0, 400_000);
+        ++spec.tariffUsd6PerKwh;
+        _refuseSpec(spec, "tariffUsd6PerKwh", 0, 150_000);
+        ++spec.gpuCount;
+        _refuseSpec(spec, "gpuCount", 72, 72);
+    }
+
+    /// @dev `term` is one above `high`.
+    function _refuseSpec(ClusterSpec memory spec, string memory term, uint256 low, uint256 high) private {
+        vm.expectRevert(
+            abi.encodeWithSelector(IVehicle.Vehicle_TermOutOfRange.selector, term, high + 1, low, high)
+        );
+        vm.prank(TRUSTEE);
+        vehicle.scheduleSpec(uint32(time / 1 hours + 200), spec);
+    }
+
     function test_accept__too_many_gpus_down__fails_and_the_next_test_decides() external {
         _sell();
         _install(GPUS);

@@ -2,7 +2,8 @@
 pragma solidity 0.8.37;
 
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
-import {WaterfallState} from "../../../contracts/revenue/interfaces/IWaterfall.sol";
+import {IWaterfall, WaterfallState} from "../../../contracts/revenue/interfaces/IWaterfall.sol";
+import {vm} from "../Vm.sol";
 import {WaterfallFixture} from "./WaterfallFixture.sol";
 
 /// @notice The moments at which a junior could be paid before the senior is known.
@@ -115,6 +116,51 @@ contract SeniorityTest is WaterfallFixture {
         waterfall.distribute(CLUSTER);
         require(_state().reserveAssigned == 955_000, "the moment of a distribution changed the reserve");
         _checkConservation();
+    }
+
+    /// @dev The issuer can withdraw a specification until its epoch begins.
+    function test_distribute__before_the_first_epoch__ignores_the_scheduled_specification() external {
+        _scheduleWithoutReserve();
+        _warp(START + 1 hours - 1);
+        _receive(10e6);
+        waterfall.distribute(CLUSTER);
+        require(_state().reserveAssigned == 1e6, "a specification applied before its epoch");
+        vm.expectRevert(
+            abi.encodeWithSelector(IWaterfall.Waterfall_NoSpecToApply.selector, CLUSTER, 0, FIRST_EPOCH - 1)
+        );
+        waterfall.applySpec(CLUSTER);
+
+        _warp(START + 1 hours);
+        waterfall.applySpec(CLUSTER);
+        _receive(10e6);
+        require(waterfall.distribute(CLUSTER) == 10e6, "the specification did not apply in its epoch");
+        _checkConservation();
+    }
+
+    function test_distribute__first_use_in_the_first_epoch__takes_its_specification() external {
+        _scheduleWithoutReserve();
+        _warp(START + 1 hours);
+        _receive(10e6);
+        require(waterfall.distribute(CLUSTER) == 10e6, "an outdated specification applied");
+    }
+
+    function test_operator_due__first_use_before_the_first_epoch__follows_that_epochs_specification()
+        external
+    {
+        ClusterSpec memory dearer = _spec();
+        dearer.contractedRateUsd6PerGpuHour = 3_000_000;
+        cluster.schedule(FIRST_EPOCH, dearer);
+        _receive(10e6);
+        _warp(START + 2 hours);
+        cluster.report(FIRST_EPOCH, 1000);
+        (uint256 finalDown,) = waterfall.operatorDueUsd6(CLUSTER);
+        require(finalDown == 3_150_000, "the first epoch was priced by an outdated specification");
+    }
+
+    function _scheduleWithoutReserve() private {
+        ClusterSpec memory spec = _spec();
+        spec.reserveShareBps = 0;
+        cluster.schedule(FIRST_EPOCH, spec);
     }
 
     function _ceil(uint256 usd6Seconds) private pure returns (uint256) {

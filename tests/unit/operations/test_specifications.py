@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from pathlib import Path
+
 import pytest
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.chain.contract_releases import load
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import Duplicated, Incoherent, Malformed, NotFound
 from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
+from rackstream.operations.deployment.rollout import roll_out
+from rackstream.operations.deployment.system import DeploymentError, RoleHolders, System
 from rackstream.operations.events import newest_first
 from rackstream.operations.lifecycle import specifications
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 from tests.support.revenue import Books
 from tests.support.scenario import SHARE, Scenario, default_spec, travel_to_epoch
+from tests.support.versions import installed
 
 AGENT = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
 DAY_EPOCHS = 24
@@ -129,22 +135,42 @@ def test_parse_changes__malformed__is_refused(change: str) -> None:
         specifications.parse_changes([change])
 
 
-def test_withdraw__first_hours_specification_already_applied__applies_the_remaining_one(
-    record: Record, books: Books, holder: AccountAPI, issuer: AccountAPI, keeper: AccountAPI
+def test_withdraw__first_hours_specification__was_never_applied(
+    record: Record, books: Books, holder: AccountAPI
 ) -> None:
-    system, scenario = record.system(), books.scenario
+    cluster_id, _ = _withdraw_first_hours(record, books.scenario, holder)
+
+    assert _applied(record, cluster_id) == [0]
+
+
+def test_withdraw__first_hours_specification_applied_by_release_1__applies_the_remaining_one(
+    scenario: Scenario, role_holders: RoleHolders, holder: AccountAPI, tmp_path: Path
+) -> None:
+    with installed(tmp_path / "releases", {"0.1.0": load("0.1.0")}):
+        list(roll_out(scenario.deployer, role_holders, None, tmp_path))
+    record = Record(tmp_path)
+
+    cluster_id, epoch = _withdraw_first_hours(
+        record, replace(scenario, system=record.system()), holder
+    )
+
+    assert _applied(record, cluster_id) == [0, epoch]
+
+
+def _withdraw_first_hours(
+    record: Record, scenario: Scenario, holder: AccountAPI
+) -> tuple[int, int]:
+    """Go live an hour before a change, distribute, and withdraw it. Returns cluster and epoch."""
+    system, issuer = record.system(), scenario.issuer
     cluster_id = scenario.register_cluster()
     scenario.issue(scenario.open_funding(cluster_id), [holder], [SHARE])
     change, _ = specifications.plan(system, cluster_id, {"reserveShareBps": 500})
     specifications.schedule(system, change, issuer)
     travel_to_epoch(change.from_epoch - 1)
     system.registry.goLive(cluster_id, sender=issuer)
-    system.waterfall.distribute(cluster_id, sender=keeper)
-    assert _applied(record, cluster_id) == [change.from_epoch]
-
+    system.waterfall.distribute(cluster_id, sender=holder)
     specifications.withdraw(record, cluster_id, issuer)
-
-    assert _applied(record, cluster_id) == [0, change.from_epoch]
+    return cluster_id, change.from_epoch
 
 
 def _applied(record: Record, cluster_id: int) -> list[int]:

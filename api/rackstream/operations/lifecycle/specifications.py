@@ -125,8 +125,8 @@ def withdraw(record: Record, cluster_id: int, issuer: AccountAPI) -> Change:
 
     For the issuer; through the cluster's Vehicle for the trustee.
 
-    The waterfall opens a cluster's account with the specification of its first hour. If it has done
-    so with the withdrawn one, it takes over the remaining one here.
+    A Waterfall of release 0.1.0 can apply the specification of a cluster's first hour early. If it
+    applied the withdrawn one, this applies the remaining one.
     """
     system = record.system()
     change = scheduled(system, cluster_id)

@@ -1,4 +1,4 @@
-"""ClusterShare.canTransfer: whether a transfer would go through, whatever is asked."""
+"""ClusterShare.canTransfer: whether the rules allow a transfer, whatever the balance."""
 
 from __future__ import annotations
 
@@ -29,10 +29,12 @@ def test_can_transfer__available_shares_to_an_eligible_wallet__yes(
 
 
 @pytest.mark.parametrize("amount", [HOLDER_SHARES + 1, 2**64, 2**128, UINT256_MAX])
-def test_can_transfer__more_than_there_is__no(
+def test_can_transfer__more_than_the_balance__yes_and_erc20_refuses(
     share: ContractInstance, holder: AccountAPI, other_holder: AccountAPI, amount: int
 ) -> None:
-    assert not share.canTransfer(holder, other_holder, amount)
+    assert share.canTransfer(holder, other_holder, amount)
+    with ape.reverts(share.ERC20InsufficientBalance):
+        share.transfer(other_holder, amount, sender=holder)
 
 
 @pytest.mark.parametrize("amount", [0, 1])
@@ -68,7 +70,7 @@ def test_can_transfer__of_a_blocked_wallet__no(
         share.transfer(other_holder, 1, sender=holder)
 
 
-def test_can_transfer__encumbered_or_frozen__the_available_alone(
+def test_can_transfer__encumbered_and_frozen__only_the_freeze_counts(
     share: ContractInstance,
     scenario: Scenario,
     admin: AccountAPI,
@@ -79,18 +81,29 @@ def test_can_transfer__encumbered_or_frozen__the_available_alone(
 ) -> None:
     let_take(scenario, admin, keeper)
     share.encumber(keeper, SHARE, sender=holder)
+    assert share.canTransfer(holder, other_holder, HOLDER_SHARES)
     share.setFrozenTokens(holder, 2 * SHARE, sender=deployer)
-    assert share.canTransfer(holder, other_holder, HOLDER_SHARES - 3 * SHARE)
-    assert not share.canTransfer(holder, other_holder, HOLDER_SHARES - 3 * SHARE + 1)
+    assert share.canTransfer(holder, other_holder, HOLDER_SHARES - 2 * SHARE)
+    assert not share.canTransfer(holder, other_holder, HOLDER_SHARES - 2 * SHARE + 1)
+    assert not share.canTransfer(holder, other_holder, UINT256_MAX)
 
 
-def test_can_transfer__on_closed_books__no(
-    scenario: Scenario, customer: AccountAPI, holder: AccountAPI, other_holder: AccountAPI
+def test_can_transfer__on_closed_books__only_if_a_taker_asks(
+    scenario: Scenario,
+    admin: AccountAPI,
+    customer: AccountAPI,
+    holder: AccountAPI,
+    other_holder: AccountAPI,
+    keeper: AccountAPI,
 ) -> None:
     ground = open_registered_share(scenario, customer)
     scenario.issue(ground.share, [holder, other_holder], [5 * SHARE, SHARE])
     assert ground.share.canTransfer(holder, other_holder, 1)
+    let_take(scenario, admin, keeper)
+    ground.share.encumber(keeper, SHARE, sender=holder)
     close_books(ground)
+    assert ground.share.canTransfer(holder, other_holder, 1, sender=keeper)
+    ground.share.transferFrom(holder, other_holder, 1, sender=keeper)
     assert not ground.share.canTransfer(holder, other_holder, 1)
     with ape.reverts(ground.share.ClusterShare_BooksClosed, clusterId=ground.cluster_id):
         ground.share.transfer(other_holder, 1, sender=holder)
