@@ -6,7 +6,6 @@ from ape.api import AccountAPI, ReceiptAPI
 from eth_utils.address import to_checksum_address
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment.previews import deploy_offering
 from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.raising import DAY, PRICE, Raise, charter, found_cluster, terms
 from tests.support.scenario import USD, Scenario, travel_to
@@ -31,8 +30,8 @@ def measure(
     """
     travel_to(start)
     system = scenario.system
-    offering = deploy_offering(system, scenario.deployer)
-    vehicle, cluster_id, share = found_cluster(scenario, offering, sponsor)
+    offering = system.offering
+    vehicle, cluster_id, share = found_cluster(scenario, sponsor)
     raised = Raise(scenario, offering, vehicle, cluster_id, share, sponsor, supplier)
     used: dict[str, int] = {}
 

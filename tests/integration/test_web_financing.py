@@ -5,7 +5,6 @@ sign.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import httpx
 import pytest
@@ -146,7 +145,7 @@ async def test_financing__unknown_cluster__is_refused(
 async def test_pages__deployment_without_an_offering__are_as_before(
     borrowing: BorrowingRaise,
 ) -> None:
-    async for server in _serving(replace(borrowing.deployment(), previews={})):
+    async for server in _serving(borrowing.deployment(has_offering=False)):
         assert (await server.get("/v1/offerings")).json()["offerings"] == []
         assert (await server.get("/v1/offerings/1")).json()["code"] == "no-offering"
         assert (await server.get("/v1/clusters/1/loans")).json()["loans"] == []

@@ -10,7 +10,6 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.operations.deployment.previews import deploy_offering
 from rackstream.types import Address
 from tests.support.oracle import ReporterGroup
 from tests.support.raising import DAY, Raise, charter, found_cluster, terms
@@ -82,13 +81,15 @@ class BorrowingRaise:
         system.waterfall.receiveIncome(cluster_id, amount_usd6, 1, bytes(32), sender=customer)
         system.waterfall.distribute(cluster_id, sender=customer)
 
-    def deployment(self) -> Deployment:
-        """The contracts that services read, with the Offering."""
+    def deployment(self, *, has_offering: bool = True) -> Deployment:
+        """The contracts that services read."""
         known = deployment_of(self.scenario.system)
+        if not has_offering:
+            return known
         address = Address(str(self.raised.offering.address))
         start = known.contracts["Waterfall"].block
         record = ContractRecord(address, start, "", {}, "", "")
-        return replace(known, previews={"Offering": record})
+        return replace(known, contracts={**known.contracts, "Offering": record})
 
 
 def offer_and_borrow(
@@ -101,8 +102,8 @@ def offer_and_borrow(
 ) -> BorrowingRaise:
     """A cluster in Funding whose shares are offered. Its facility is not open yet."""
     system = scenario.system
-    offering = deploy_offering(system, scenario.deployer)
-    vehicle, cluster_id, share = found_cluster(scenario, offering, sponsor, name)
+    offering = system.offering
+    vehicle, cluster_id, share = found_cluster(scenario, sponsor, name)
     lending_system = (
         system.authority,
         system.registry,

@@ -10,7 +10,7 @@ from ape import chain, project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.previews import LoanCeiling, deploy_facility
+from rackstream.operations.deployment.financing_contracts import LoanCeiling, deploy_facility
 from rackstream.operations.deployment.system import deploy_share
 from tests.support.scenario import SHARE, USD, Scenario, travel_to_epoch
 

@@ -11,7 +11,7 @@ from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
 from rackstream.operations.deployment import roles
-from rackstream.operations.deployment.previews import deploy_offering, deploy_vehicle
+from rackstream.operations.deployment.financing_contracts import deploy_vehicle
 from rackstream.operations.deployment.system import deploy_share
 from tests.support.oracle import Figures, ReporterGroup
 from tests.support.scenario import (
@@ -118,11 +118,11 @@ def terms(payee: AccountAPI, **changes: Any) -> dict[str, Any]:
 
 
 def found_cluster(
-    scenario: Scenario, offering: ContractInstance, sponsor: AccountAPI, name: str = "Raised"
+    scenario: Scenario, sponsor: AccountAPI, name: str = "Raised"
 ) -> tuple[ContractInstance, int, ContractInstance]:
     """A Proposed cluster whose issuer is a new Vehicle, with trustee and share."""
     system = scenario.system
-    vehicle = deploy_vehicle(system, offering, sponsor, scenario.deployer)
+    vehicle = deploy_vehicle(system, sponsor, scenario.deployer)
     spec = default_spec(gpuSetRoot=b"\0" * 32)
     system.registry.registerCluster(vehicle, HARD_CAP * SHARE, spec, sender=scenario.registrar)
     cluster_id = int(system.registry.clusterCount())
@@ -140,8 +140,8 @@ def offer_shares(
     transfer_agent: AccountAPI,
 ) -> Raise:
     """A cluster in Funding whose shares are offered."""
-    offering = deploy_offering(scenario.system, scenario.deployer)
-    vehicle, cluster_id, share = found_cluster(scenario, offering, sponsor)
+    offering = scenario.system.offering
+    vehicle, cluster_id, share = found_cluster(scenario, sponsor)
     vehicle.constitute(
         cluster_id,
         [],

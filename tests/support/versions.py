@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.chain import contract_releases
+from rackstream.chain import abi, contract_releases
 from rackstream.chain.contract_releases import Release, load, render
 from rackstream.operations.deployment import artifacts, contract_build
 
@@ -42,6 +42,9 @@ def installed(folder: Path, releases: Mapping[str, Release]) -> Iterator[None]:
 def _forget() -> None:
     for remembered in (
         load,
+        abi.raw_abis,
+        abi.contract_abi,
+        abi._errors,
         artifacts.current,
         contract_build.contracts,
         contract_build.containers,

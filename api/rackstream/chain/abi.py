@@ -220,9 +220,9 @@ def _event(entry: AbiEntry) -> Event:
 
 
 @cache
-def raw_abis() -> Mapping[str, Sequence[AbiEntry]]:
-    """The ABI of each contract that services call, from the newest release."""
-    contracts = contract_releases.load(contract_releases.newest_name()).contracts
+def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
+    """The ABI of each contract that services call, by default from the newest release."""
+    contracts = contract_releases.load(release or contract_releases.newest_name()).contracts
     abis = {name: one.abi for name, one in contracts.items() if name not in _NOT_CALLED}
     usd = contracts["TestUsd"].abi
     abis[STABLECOIN] = [entry for entry in usd if entry.get("name") in STABLECOIN_ENTRIES]

@@ -12,7 +12,8 @@
 ```
 
 - `constructor`: the source of each constructor argument: another contract, or one of `deployer`,
-  `treasury`, `stablecoin`, and for a share `name`, `symbol` and `clusterId`.
+  `treasury`, `stablecoin`. Other words name the arguments of a contract that is deployed for a
+  cluster, such as a share's `symbol`.
 - `restricted`: the role that the Authority requires for each restricted function.
 - `role`: the role that the contract itself holds.
 

@@ -7,7 +7,7 @@
                "constructorArguments": {"authority_": "0x…"},
                "sourceHash": "0x…", "codeHash": "0x…", "release": "0.1.0"}},
  "shares": {"1": {…the same…}},
- "previews": {"Offering": {…the same…}},
+ "previews": {"Leases": {…the same…}},
  "pending": {"deployer": "0x…", "nonce": 9, "fromBlock": 8}}
 ```
 
@@ -19,7 +19,8 @@
 - `isTestMoney`: true if the stablecoin is TestUsd, which the deployment created and which has no
   value. It is for people; programs look for `TestUsd` in `contracts`.
 - `previews`: contracts that belong to no release yet, on local chains only, without constructor
-  arguments. Versions that do not know them ignore this field.
+  arguments. Versions that do not know them ignore this field. A preview stays in use when its
+  contract is released.
 - `pending`: exists during a deployment. All contracts that `deployer` created with a nonce below
   `nonce` are recorded. If a deployment was interrupted, the next run searches from there for a
   contract that was created but not recorded.
@@ -97,12 +98,20 @@ class Deployment:
         """
         return self.contracts.get("MetricsOracle")
 
-    def address_of(self, contract: str) -> Address:
-        """The address of a contract that exists once. Raises DeploymentMissing."""
-        record = self.contracts.get(contract) or self.previews.get(contract)
+    def find(self, contract: str) -> ContractRecord | None:
+        """The record of a contract that exists once, whether released or a preview."""
+        return self.contracts.get(contract) or self.previews.get(contract)
+
+    def record_of(self, contract: str) -> ContractRecord:
+        """The record of a contract that exists once. Raises DeploymentMissing."""
+        record = self.find(contract)
         if record is None:
             raise DeploymentMissing(self.chain_id, contract)
-        return record.address
+        return record
+
+    def address_of(self, contract: str) -> Address:
+        """The address of a contract that exists once. Raises DeploymentMissing."""
+        return self.record_of(contract).address
 
     def stablecoin_address(self) -> Address:
         """The stablecoin's address. Raises DeploymentMissing if it is not set yet."""

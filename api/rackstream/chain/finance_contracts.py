@@ -186,7 +186,7 @@ class Facility(Contract):
 
 def offering_record(deployment: Deployment) -> ContractRecord | None:
     """The record of the deployment's Offering; None if it has none."""
-    return deployment.previews.get(Offering.ABI) or deployment.contracts.get(Offering.ABI)
+    return deployment.find(Offering.ABI)
 
 
 def offering_in(client: ChainClient, deployment: Deployment) -> Offering | None:

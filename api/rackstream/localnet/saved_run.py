@@ -21,6 +21,7 @@ from typing import Any
 
 from rackstream.chain import deployments
 from rackstream.chain.abi import raw_abis
+from rackstream.chain.contract_releases import finished
 from rackstream.chain.deployments import Deployment
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
@@ -77,7 +78,7 @@ def load(workspace: Workspace) -> SavedRun | None:
         raise StateRefused(workspace.output, f"{path} is missing") from None
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise StateRefused(workspace.output, f"{path} cannot be read: {error}") from error
-    if content["contracts"] != _contracts():
+    if content["contracts"] not in {_contracts(), *map(_contracts, finished())}:
         raise StateRefused(workspace.output, "it was made by a version with other contracts")
     if not (state / "postgres" / "PG_VERSION").exists():
         raise StateRefused(workspace.output, f"there is no database in {state / 'postgres'}")
@@ -136,9 +137,9 @@ def _records(workspace: Workspace) -> Path:
     return workspace.state / "deployments"
 
 
-def _contracts() -> str:
-    """A digest of all contracts' interfaces."""
-    return to_hex(keccak256(json.dumps(raw_abis(), sort_keys=True).encode()))
+def _contracts(release: str | None = None) -> str:
+    """A digest of all contracts' interfaces, by default in the newest release."""
+    return to_hex(keccak256(json.dumps(raw_abis(release), sort_keys=True).encode()))
 
 
 def _write(workspace: Workspace, cluster: dict[str, Any] | None) -> None:

@@ -105,15 +105,20 @@ class OfferedCluster:
 def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluster:
     """Deploy everything and offer the shares. Ape must be connected to the chain."""
     from rackstream.localnet.reporter_setup import account_of, set_up
-    from rackstream.operations.deployment import previews, roles
+    from rackstream.operations.deployment import roles
+    from rackstream.operations.deployment.financing_contracts import (
+        LoanCeiling,
+        deploy_facility,
+        deploy_vehicle,
+    )
     from rackstream.operations.deployment.system import RoleHolders, deploy_share, deploy_system
 
     deployer, sponsor = account_of(DEPLOYER), account_of(SPONSOR)
     system = deploy_system(deployer, RoleHolders.all_to(str(deployer.address)))
     reporter = dev_accounts.REPORTERS[0]
     set_up(system, [account_of(reporter)], deployer, deployer)
-    offering = previews.deploy_offering(system, deployer)
-    vehicle = previews.deploy_vehicle(system, offering, sponsor, deployer)
+    offering = system.offering
+    vehicle = deploy_vehicle(system, sponsor, deployer)
     spec = _spec(plan)
     system.registry.registerCluster(vehicle, plan.shares * _SHARE, spec, sender=deployer)
     cluster_id = ClusterId(int(system.registry.clusterCount()))
@@ -122,12 +127,12 @@ def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluste
     share = deploy_share(system, cluster_id, "Scenario", "RACKS", deployer)
     system.registry.registerShare(cluster_id, share, sender=deployer)
     facilities = tuple(
-        previews.deploy_facility(
+        deploy_facility(
             system,
             vehicle,
             cluster_id,
             f"Loan {number}",
-            previews.LoanCeiling(loan.principal_usd6, loan.rate_bps),
+            LoanCeiling(loan.principal_usd6, loan.rate_bps),
             deployer,
         )
         for number, loan in enumerate(plan.loans, 1)

@@ -53,6 +53,9 @@ def test_contract_abi__every_committed_contract__can_be_read() -> None:
         "Stablecoin",
         "Waterfall",
         "X402Settler",
+        "Offering",
+        "Vehicle",
+        "Facility",
     }
     for name in raw_abis():
         assert contract_abi(name).functions

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import astuple, replace
+from dataclasses import astuple
 
 import pytest
 from ape import chain, networks
@@ -91,7 +91,7 @@ async def test_offering_reader__open_offering__equals_apes_answers(
 async def test_readers__deployment_without_an_offering__find_nothing(
     client: ChainClient, borrowing: BorrowingRaise
 ) -> None:
-    deployment = replace(borrowing.deployment(), previews={})
+    deployment = borrowing.deployment(has_offering=False)
     cluster_id, block = ClusterId(borrowing.raised.cluster_id), await _newest(client)
 
     assert await OfferingReader(client, deployment).read(cluster_id, block.number) is None

@@ -82,9 +82,17 @@ def test_load__broken_state__is_refused_and_kept(
 def test_load__contracts_of_another_version__is_refused(
     workspace: Workspace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(saved_run, "raw_abis", lambda: {"Authority": []})
+    monkeypatch.setattr(saved_run, "raw_abis", lambda _: {"Authority": []})
     with pytest.raises(StateRefused, match="made by a version with other contracts"):
         saved_run.load(workspace)
+
+
+def test_load__contracts_of_the_first_release__is_continued(workspace: Workspace) -> None:
+    saved, path = saved_run.load(workspace), workspace.state / "run.json"
+    first = "0xd799a8ef1d578c6db19a26bd3660ebaf7d45ca500b9c0a01c9d6a2d52990946e"
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"contracts": first}))
+
+    assert saved_run.load(workspace) == saved is not None
 
 
 def test_restore_record__another_chain_is_on_record__is_replaced(

@@ -40,6 +40,7 @@ KEYS = [
     "InferencePayments",
     "X402Settler",
     "RelatedParties",
+    "Offering",
 ]
 
 

@@ -18,9 +18,14 @@ from rackstream.chain.views import IncomeKind
 from rackstream.errors import DeploymentMissing
 from rackstream.operations import clusters, income
 from rackstream.operations.cluster_file import ClusterFile
+from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record
+from rackstream.operations.deployment.roles import REPLACEMENT_ROLE
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import DeploymentError, RoleHolders
+from tests.support.borrowing import offer_and_borrow
+from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
+from tests.support.raising import HARD_CAP
 from tests.support.scenario import SHARE, USD, Scenario, default_spec
 from tests.support.versions import installed, with_other_comments, without
 
@@ -222,3 +227,66 @@ def test_roll_out__contract_that_came_later__is_added_to_an_older_deployment(
         assert record.release_of("Waterfall").name == "0.0.9"
         assert record.findings() == []
         assert record.system().related.authority() == record.system().authority.address
+
+
+def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_the_rest(
+    copied: Path, admin: AccountAPI, registrar: AccountAPI, role_holders: RoleHolders
+) -> None:
+    before = Record(copied).contracts()
+    with pytest.raises(DeploymentMissing, match="signed by the Authority's admin"):
+        offering_of(Record(copied))
+
+    list(roll_out(admin, role_holders, None, copied))
+
+    record = Record(copied)
+    assert record.contracts() == {**before, "Offering": record.deployment.contracts["Offering"]}
+    assert record.release_of("Waterfall").name == "0.1.0"
+    assert record.system().authority.hasRole(REPLACEMENT_ROLE, registrar) == (True, 14 * 86_400)
+
+
+def test_roll_out__admin_sends_the_printed_transaction__anybody_adds_the_offering(
+    copied: Path, deployer: AccountAPI, admin: AccountAPI, role_holders: RoleHolders
+) -> None:
+    before = chain.blocks.height
+    *_, hint, _ = roll_out(deployer, role_holders, None, copied)
+    assert chain.blocks.height == before
+
+    *_, to, _, data = hint.split()
+    admin.transfer(to, 0, data=data)
+    list(roll_out(deployer, role_holders, None, copied))
+
+    assert offering_of(Record(copied)).REGISTRY() == Record(copied).system().registry.address
+
+
+def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
+    old: Old,
+    tmp_path: Path,
+    role_holders: RoleHolders,
+    scenario: Scenario,
+    admin: AccountAPI,
+    oracle_admin: AccountAPI,
+    newcomer: AccountAPI,
+    transfer_agent: AccountAPI,
+    relayer: AccountAPI,
+    holder: AccountAPI,
+    customer: AccountAPI,
+) -> None:
+    shutil.copy(old.record.path, tmp_path)
+    list(roll_out(admin, role_holders, None, tmp_path))
+    system = Record(tmp_path).system()
+    let_name_reporters(system, oracle_admin, admin)
+    keys = tuple(reporter_keys(4))
+    system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    life = replace(scenario, system=system)
+
+    cluster = offer_and_borrow(life, life.issuer, newcomer, transfer_agent, relayer)
+    cluster.sell([holder], [HARD_CAP])
+    cluster.accept(ReporterGroup(system.oracle, keys, customer))
+    life.attest(relayer)
+    cluster.lend()
+    chain.mine(timestamp=int(chain.pending_timestamp) + 3_600)
+    cluster.earn(customer, 1_000 * USD)
+
+    assert cluster.raised.share.balanceOf(holder) == HARD_CAP * SHARE
+    _, (assigned,), _ = system.waterfall.tranches(cluster.raised.cluster_id)
+    assert assigned == cluster.facility.serviceDueUsd6(chain.blocks.head.timestamp) > 0

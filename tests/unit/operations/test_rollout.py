@@ -14,7 +14,6 @@ from ape.api import AccountAPI
 from rackstream.chain import deployments
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.networks import MAIN_NETWORKS
-from rackstream.errors import DeploymentMissing
 from rackstream.operations.deployment import artifacts, roles, rollout, system
 from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record
@@ -33,68 +32,38 @@ def test_roll_out__again__sends_nothing(
 
     assert chain.blocks.height == before
     assert Record(record.directory).addresses() == addresses
-    assert [line.split()[-1] for line in lines[:-1]] == ["recorded"] * (len(addresses) + 1)
+    assert [line.split()[-1] for line in lines[:-1]] == ["recorded"] * len(addresses)
 
 
-def test_roll_out__local_chain__has_an_offering_and_notice_of_new_issuers(
+def test_roll_out__new_deployment__has_an_offering_and_notice_of_new_issuers(
     record: Record, registrar: AccountAPI
 ) -> None:
     offering, authority = offering_of(record), record.system().authority
 
     assert offering.address == record.deployment.address_of("Offering")
     assert offering.REGISTRY() == record.system().registry.address
-    assert "Offering" not in record.deployment.contracts
     replace_issuer = system.selector(record.system().registry, "replaceIssuer")
     role = authority.getTargetFunctionRole(record.system().registry, replace_issuer)
     assert role == roles.REPLACEMENT_ROLE
     assert authority.hasRole(role, registrar) == (True, 14 * 86_400)
 
 
-def test_roll_out__deployment_without_offering__gets_it_from_its_admin_alone(
-    deployer: AccountAPI,
-    role_holders: RoleHolders,
-    admin: AccountAPI,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    with monkeypatch.context() as patch:
-        patch.setattr(rollout, "_has_previews", lambda _: False)
-        list(roll_out(deployer, role_holders, None, tmp_path))
-    assert "previews" not in json.loads(Record(tmp_path).path.read_text())
-    with pytest.raises(DeploymentMissing, match="signed by the Authority's admin"):
-        offering_of(Record(tmp_path))
-
-    before = chain.blocks.height
-    *_, hint, _ = roll_out(deployer, role_holders, None, tmp_path)
-    assert (chain.blocks.height, hint.split()[1]) == (before, "missing:")
-    *_, added, _ = roll_out(admin, role_holders, None, tmp_path)
-
-    assert added.split() == ["Offering", offering_of(Record(tmp_path)).address, "deployed"]
-    assert Record(tmp_path).findings() == []
-
-
-def test_roll_out__offering_missing_from_the_record__can_be_repeated_by_anybody(
+def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_counts(
     record: Record, deployer: AccountAPI, role_holders: RoleHolders, tmp_path: Path
 ) -> None:
-    # As an interrupted run or an earlier version leaves it.
-    deployments.save(tmp_path, replace(record.deployment, previews={}))
+    contracts = dict(record.deployment.contracts)
+    entry = replace(contracts.pop("Offering"), source_hash="0x" + "11" * 32, release=UNRELEASED)
+    previews = {**record.deployment.previews, "Offering": entry}
+    earlier = replace(record.deployment, contracts=contracts, previews=previews)
+    deployments.save(tmp_path, earlier)
     before = chain.blocks.height
 
-    *_, hint, _ = roll_out(deployer, role_holders, None, tmp_path)
+    list(roll_out(deployer, role_holders, None, tmp_path))
 
-    assert (chain.blocks.height, hint.split()[1]) == (before, "missing:")
-
-
-def test_findings__offering_of_another_version__only_its_code_counts(
-    record: Record, tmp_path: Path
-) -> None:
-    entry = record.deployment.previews["Offering"]
-    other = replace(entry, source_hash="0x" + "11" * 32)
-    deployments.save(tmp_path, replace(record.deployment, previews={"Offering": other}))
-    assert Record(tmp_path).findings() == []
-
+    assert chain.blocks.height == before
+    assert offering_of(Record(tmp_path)).address == entry.address
     other = replace(entry, code_hash="0x" + "22" * 32)
-    deployments.save(tmp_path, replace(record.deployment, previews={"Offering": other}))
+    deployments.save(tmp_path, replace(earlier, previews={"Offering": other}))
     assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [("Offering", "code")]
 
 
@@ -162,7 +131,7 @@ def test_roll_out__record_of_a_chain_that_is_gone__is_kept_until_discarded(
         list(roll_out(deployer, role_holders, None, tmp_path))
     lines = list(roll_out(deployer, role_holders, None, tmp_path, discard=True))
 
-    deployed = ["deployed"] * (len(record.contracts()) + 1)
+    deployed = ["deployed"] * len(record.addresses())
     assert [line.split()[-1] for line in lines[:-1]] == deployed
     assert Record(tmp_path).findings() == []
 
@@ -316,5 +285,5 @@ def test_rehearse__chain_of_this_very_process__leaves_no_record(
     lines = list(rollout.rehearse(deployer, role_holders, None))
 
     assert lines[0].startswith("Rehearsal")
-    assert len(lines) == 19
+    assert len(lines) == 19 + len(artifacts.PREVIEWS)
     assert not list(tmp_path.iterdir())

@@ -45,7 +45,7 @@ def cli(
     trustee: str | None,
     deployments: Path | None,
 ) -> None:
-    """Offer a cluster's shares before its hardware is bought. Local chains only.
+    """Offer a cluster's shares before its hardware is bought.
 
     Deploys the cluster's Vehicle, registers the cluster and its share, and appoints the trustee.
     The sponsor then fixes the terms with `constitute`. Run again, this command compares them with

@@ -15,6 +15,10 @@ from rackstream.chain.contract_releases import UNRELEASED, Release, ReleasedCont
 from rackstream.operations.deployment import contract_build, roles
 
 SHARE: Final = "ClusterShare"
+OFFERING: Final = "Offering"
+
+PER_CLUSTER: Final = frozenset({SHARE, "Vehicle", "Facility"})
+"""Contracts that are deployed for a cluster, not with the system."""
 
 CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
     "Authority": ("deployer",),
@@ -57,13 +61,19 @@ CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
     "X402Settler": ("InferencePayments", "stablecoin"),
     "RelatedParties": ("Authority", "ClusterRegistry"),
     SHARE: ("name", "symbol", "clusterId", "ShareExtension"),
+    OFFERING: ("Authority", "ClusterRegistry", "IdentityRegistry", "Waterfall", "stablecoin"),
+    "Vehicle": ("system", "sponsor"),
+    "Facility": ("name", "symbol", "vehicle", "clusterId", "principal", "rate", "system"),
 }
 """Contracts in the order of deployment, with the sources of their constructor arguments. The format
 is described in `rackstream.chain.contract_releases`."""
 
 
-PREVIEWS: Final = ("Offering", "Vehicle", "Facility")
-"""Contracts that belong to no release yet."""
+PREVIEWS: Final[Mapping[str, tuple[str, ...]]] = {
+    "ShareMarket": ("ClusterRegistry", "stablecoin"),
+    "Leases": ("Authority", "ClusterRegistry", "MetricsOracle", "Waterfall", "stablecoin"),
+}
+"""The same of the contracts that belong to no release yet."""
 
 
 def compiled() -> Release:
@@ -116,7 +126,7 @@ def _compiled(name: str) -> ReleasedContract:
     contract_type = contract_build.contracts()[name].contract_type
     code = str(contract_type.deployment_bytecode.bytecode)
     return ReleasedContract(
-        CONSTRUCTORS.get(name, ()),
+        {**CONSTRUCTORS, **PREVIEWS}[name],
         roles.RESTRICTED.get(name, {}),
         roles.HELD.get(name),
         bytes.fromhex(code.removeprefix("0x")),

@@ -1,22 +1,24 @@
-"""Finds the contracts that raise money: the Offering in the deployment record, a cluster's Vehicle
-and its facilities on chain.
-"""
+"""A cluster's Vehicle and facilities: deploys them, finds them on chain, checks their origin."""
 
 from __future__ import annotations
 
-from typing import Final
+from dataclasses import dataclass
+from typing import Any, Final
 
 from ape import chain
+from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import ApeException
 
-from rackstream.errors import DeploymentMissing
-from rackstream.operations.deployment import artifacts
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
+from rackstream.domain.signing.codec import to_hex
+from rackstream.operations.deployment import roles
+from rackstream.operations.deployment.artifacts import OFFERING, container
+from rackstream.operations.deployment.record import Record, created_address
+from rackstream.operations.deployment.system import DeploymentError, System, instance, selector
+from rackstream.operations.events import newest_first
 
-OFFERING: Final = "Offering"
-"""Its name in the deployment record."""
+REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
+"""Without notice, the registrar could replace a Vehicle before investors can react."""
 
 
 class NoVehicle(DeploymentError):
@@ -29,30 +31,88 @@ class NoVehicle(DeploymentError):
         )
 
 
+@dataclass(frozen=True)
+class LoanCeiling:
+    """The highest terms that a facility can ever be opened with; buyers of shares rely on them."""
+
+    principal_usd6: int
+    rate_bps: int
+
+
+def has_replacement_notice(record: Record) -> bool:
+    """Whether replacing an issuer has a role of its own. The deployment may be incomplete."""
+    if not {"Authority", "ClusterRegistry"} <= record.deployment.contracts.keys():
+        return False
+    authority, registry = (
+        instance(name, record.deployment.address_of(name))
+        for name in ("Authority", "ClusterRegistry")
+    )
+    role = authority.getTargetFunctionRole(registry, selector(registry, "replaceIssuer"))
+    return int(role) == roles.REPLACEMENT_ROLE
+
+
+def deploy_vehicle(
+    system: System, sponsor: AccountAPI | str, deployer: AccountAPI
+) -> ContractInstance:
+    """Deploy a cluster's Vehicle. The registrar then registers the cluster with it as issuer."""
+    contracts = (
+        system.authority,
+        system.registry,
+        system.identity,
+        system.oracle,
+        system.waterfall,
+        system.capital,
+        system.related,
+        system.offering.address,
+        system.stablecoin,
+    )
+    return deployer.deploy(container("Vehicle", system.releases["Vehicle"]), contracts, sponsor)
+
+
+def deploy_facility(
+    system: System,
+    vehicle: ContractInstance | str,
+    cluster_id: int,
+    name: str,
+    ceiling: LoanCeiling,
+    deployer: AccountAPI,
+) -> ContractInstance:
+    """Deploy a facility for a Proposed cluster with a registered share.
+
+    It serves the cluster once the sponsor has passed it to the Vehicle's `constitute`.
+    """
+    arguments = _facility_arguments(system, vehicle, cluster_id, ceiling)
+    code = container("Facility", system.releases["Facility"])
+    return deployer.deploy(code, name, f"LOAN{cluster_id}", *arguments)
+
+
+def _facility_arguments(
+    system: System, vehicle: ContractInstance | str, cluster_id: int, ceiling: LoanCeiling
+) -> tuple[Any, ...]:
+    """The constructor's arguments after name and symbol."""
+    contracts = (
+        system.authority,
+        system.registry,
+        system.identity,
+        system.oracle,
+        system.waterfall,
+        system.stablecoin,
+    )
+    return vehicle, cluster_id, ceiling.principal_usd6, ceiling.rate_bps, contracts
+
+
 def offering_of(record: Record) -> ContractInstance:
     """The Offering of a deployment. Raises DeploymentMissing."""
-    entry = record.deployment.previews.get(OFFERING)
-    if entry is None:
-        raise DeploymentMissing(
-            record.chain_id,
-            f"{OFFERING}. It exists on local chains only, where `rackstream run deploy` adds it,"
-            " signed by the Authority's admin",
-        )
-    return preview_at(OFFERING, entry.address)
-
-
-def preview_at(name: str, address: str) -> ContractInstance:
-    """A contract that belongs to no release yet."""
-    return artifacts.preview(name).at(address)
+    return instance(OFFERING, record.system().offering.address)
 
 
 def find_vehicle(record: Record, cluster_id: int) -> ContractInstance | None:
     """The cluster's Vehicle: its issuer, if that is a Vehicle of this deployment's Offering."""
-    entry = record.deployment.previews.get(OFFERING)
+    entry = record.deployment.find(OFFERING)
     issuer = str(record.system().registry.issuerOf(cluster_id))
     if entry is None or not chain.provider.get_code(issuer):
         return None
-    vehicle = preview_at("Vehicle", issuer)
+    vehicle = instance("Vehicle", issuer)
     try:
         return vehicle if vehicle.OFFERING() == entry.address else None
     except ApeException:
@@ -75,29 +135,36 @@ def offered_vehicle_of(record: Record, cluster_id: int) -> ContractInstance:
     address = str(offering_of(record).totalsOf(cluster_id).vehicle)
     if not int(address, 16):
         raise NoVehicle(cluster_id, str(record.system().registry.issuerOf(cluster_id)))
-    return preview_at("Vehicle", address)
+    return instance("Vehicle", address)
 
 
-def require_facility_code(
-    system: System, facility: ContractInstance, vehicle: ContractInstance, cluster_id: int
+def require_genuine_facility(
+    record: Record, facility: ContractInstance, vehicle: ContractInstance, cluster_id: int
 ) -> None:
-    """Raise DeploymentError if the sponsor deployed something else than this version's Facility.
+    """Raise DeploymentError unless the facility was created from its release's creation code.
 
-    Its code contains constructor arguments, so the expected code is what its constructor returns.
+    Comparing the deployed code is not enough: another constructor can return the same code and
+    leave a debt to the sponsor in its storage. The constructor's event leads to the transaction.
     """
-    contracts = (
-        system.authority,
-        system.registry,
-        system.identity,
-        system.oracle,
-        system.waterfall,
-        system.stablecoin,
+    system = record.system()
+    release = system.releases["Facility"]
+    ceiling = LoanCeiling(facility.PRINCIPAL_LIMIT_USD6(), facility.RATE_LIMIT_BPS())
+    constructor = container("Facility", release).constructor
+    expected = release.contracts["Facility"].creation_code + constructor.encode_input(
+        facility.name(),
+        facility.symbol(),
+        *_facility_arguments(system, vehicle, cluster_id, ceiling),
     )
-    limits = (facility.PRINCIPAL_LIMIT_USD6(), facility.RATE_LIMIT_BPS())
-    creation = artifacts.preview("Facility").constructor.serialize_transaction(
-        "", "", vehicle, cluster_id, *limits, contracts
+    from_block = record.deployment.record_of(OFFERING).block
+    for event in newest_first(
+        "Facility", facility.address, ["AuthorityUpdated"], from_block=from_block
+    ):
+        sent = chain.provider.make_request("eth_getTransactionByHash", [event.tx_hash])
+        if sent is None or sent.get("to") or sent["input"] != to_hex(expected):
+            continue
+        if created_address(sent["from"], int(sent["nonce"], 16)) == facility.address:
+            return
+    raise DeploymentError(
+        f"{facility.address} is not a Facility of this version: no transaction created it from the"
+        " released code, as `rackstream run constitute` does"
     )
-    call = {"data": "0x" + bytes(creation.data).hex()}
-    expected = chain.provider.make_request("eth_call", [call, "latest"])
-    if bytes(chain.provider.get_code(facility.address)) != bytes.fromhex(expected[2:]):
-        raise DeploymentError(f"{facility.address} is not a Facility of this version")

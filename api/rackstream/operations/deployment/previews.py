@@ -4,18 +4,15 @@ deploy on other chains stays for good.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Any, Final
-
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.errors import DeploymentMissing
 from rackstream.operations.deployment import artifacts
 from rackstream.operations.deployment.network import connected_chain_id
+from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import LOCAL_CHAIN_ID
-
-REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 
 
 class PreviewRefused(DeploymentError):
@@ -28,7 +25,7 @@ class PreviewRefused(DeploymentError):
         )
 
 
-def deploy_preview(name: str, deployer: AccountAPI, *arguments: Any) -> ContractInstance:
+def deploy_preview(name: str, system: System, deployer: AccountAPI) -> ContractInstance:
     """Deploy a contract that belongs to no release.
 
     Raises PreviewRefused unless the chain is local.
@@ -36,70 +33,17 @@ def deploy_preview(name: str, deployer: AccountAPI, *arguments: Any) -> Contract
     chain_id = connected_chain_id()
     if chain_id != LOCAL_CHAIN_ID:
         raise PreviewRefused(name, chain_id)
+    sources = {**system.by_name(), "stablecoin": system.stablecoin}
+    arguments = [sources[source] for source in artifacts.PREVIEWS[name]]
     return deployer.deploy(artifacts.preview(name), *arguments)
 
 
-def deploy_offering(system: System, deployer: AccountAPI) -> ContractInstance:
-    """Deploy the Offering, which sells the shares of all clusters that have a Vehicle."""
-    return deploy_preview(
-        "Offering",
-        deployer,
-        system.authority,
-        system.registry,
-        system.identity,
-        system.waterfall,
-        system.stablecoin,
-    )
-
-
-def deploy_vehicle(
-    system: System, offering: ContractInstance, sponsor: AccountAPI | str, deployer: AccountAPI
-) -> ContractInstance:
-    """Deploy a cluster's Vehicle. The registrar then registers the cluster with it as issuer."""
-    contracts = (
-        system.authority,
-        system.registry,
-        system.identity,
-        system.oracle,
-        system.waterfall,
-        system.capital,
-        system.related,
-        offering,
-        system.stablecoin,
-    )
-    return deploy_preview("Vehicle", deployer, contracts, sponsor)
-
-
-@dataclass(frozen=True)
-class LoanCeiling:
-    """The highest terms that a facility can ever be opened with; buyers of shares rely on them."""
-
-    principal_usd6: int
-    rate_bps: int
-
-
-def deploy_facility(
-    system: System,
-    vehicle: ContractInstance | str,
-    cluster_id: int,
-    name: str,
-    ceiling: LoanCeiling,
-    deployer: AccountAPI,
-) -> ContractInstance:
-    """Deploy a facility for a Proposed cluster with a registered share.
-
-    It serves the cluster once the sponsor has passed it to the Vehicle's `constitute`.
-    """
-    contracts = (
-        system.authority,
-        system.registry,
-        system.identity,
-        system.oracle,
-        system.waterfall,
-        system.stablecoin,
-    )
-    symbol = f"LOAN{cluster_id}"
-    limits = (ceiling.principal_usd6, ceiling.rate_bps)
-    return deploy_preview(
-        "Facility", deployer, name, symbol, vehicle, cluster_id, *limits, contracts
-    )
+def preview_of(record: Record, name: str) -> ContractInstance:
+    """A deployment's preview. Raises DeploymentMissing."""
+    entry = record.deployment.previews.get(name)
+    if entry is None:
+        raise DeploymentMissing(
+            record.chain_id,
+            f"{name}. It exists on local chains only, where `rackstream run deploy` adds it",
+        )
+    return artifacts.preview(name).at(entry.address)

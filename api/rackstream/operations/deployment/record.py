@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
 
 import rlp  # type: ignore[import-untyped]
 from ape import chain
@@ -29,7 +29,7 @@ from rackstream.domain.signing.codec import address_bytes, parse_address, to_add
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentMissing
 from rackstream.operations.deployment import artifacts
-from rackstream.operations.deployment.artifacts import SHARE, current
+from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER, SHARE, current
 from rackstream.operations.deployment.network import connected_chain_id
 from rackstream.operations.deployment.system import DeploymentError, System, instance
 from rackstream.types import LOCAL_CHAIN_ID, Address
@@ -80,19 +80,6 @@ class OtherLocalChain(DeploymentError):
         )
 
 
-class NotDeployed:
-    """Placeholder for a contract that came with a later release and is not deployed yet.
-
-    Any access raises DeploymentMissing. `rackstream run deploy` deploys the contract.
-    """
-
-    def __init__(self, chain_id: int, name: str) -> None:
-        self._missing = chain_id, name
-
-    def __getattr__(self, _: str) -> NoReturn:
-        raise DeploymentMissing(*self._missing)
-
-
 def share_key(cluster_id: int) -> str:
     """The key of a cluster's share in the record, as in `deploy_share`."""
     return f"{SHARE}:{cluster_id}"
@@ -120,13 +107,15 @@ class Record:
 
     def addresses(self) -> dict[str, str]:
         """Every recorded address by key, for `deploy_system` and `deploy_share`."""
-        return {key: str(record.address) for key, record in self.contracts().items()}
+        recorded = {**self.contracts(), **self.deployment.previews}
+        return {key: str(record.address) for key, record in recorded.items()}
 
     def releases(self) -> dict[str, Release]:
         """The release of every contract, recorded or still to be deployed, in order of deployment.
 
         A new deployment uses the current release. In an existing one, missing contracts come from
         the release of the first recorded contract, or from the current one if that lacks them.
+        Vehicles and facilities come from the Offering's release.
         """
         recorded = self.deployment.contracts
         first = next(iter(recorded.values()), None)
@@ -134,7 +123,10 @@ class Record:
         releases = dict.fromkeys(system.contracts, system)
         for name in current().contracts:
             releases.setdefault(name, current())
-        return releases | {name: self._release_of(entry) for name, entry in recorded.items()}
+        releases |= {name: self._release_of(entry) for name, entry in recorded.items()}
+        if OFFERING in releases:
+            releases |= dict.fromkeys(PER_CLUSTER - {SHARE}, releases[OFFERING])
+        return releases
 
     def release_of(self, key: str) -> Release:
         """The release of a recorded contract. Raises UnknownRelease if this version lacks it."""
@@ -170,9 +162,7 @@ class Record:
         for name, release in releases.items():
             if name in addresses:
                 contracts[name] = instance(name, addresses[name], release)
-            elif release is not releases[SHARE]:
-                contracts[name] = NotDeployed(self.chain_id, name)
-            elif name != SHARE:
+            elif release is releases[SHARE] and name not in PER_CLUSTER:
                 raise DeploymentMissing(self.chain_id, name)
         return System.of(contracts, releases)
 
@@ -364,6 +354,9 @@ class Record:
         sent = bytes.fromhex(transaction["input"].removeprefix("0x"))
         for name, release in self._candidates():
             released = release.contracts[name]
+            # Vehicles and facilities are not recorded: the registry leads to them.
+            if name in PER_CLUSTER - {SHARE}:
+                continue
             if not sent.startswith(released.creation_code) or name in self.deployment.contracts:
                 continue
             values = decode(_types(released), sent[len(released.creation_code) :])

@@ -14,16 +14,23 @@ from ape.api import AccountAPI
 from rackstream.chain.contract_releases import UNRELEASED, Release, finished
 from rackstream.chain.contracts import Stablecoin
 from rackstream.chain.networks import MAIN_NETWORKS
-from rackstream.operations.deployment import previews, roles
-from rackstream.operations.deployment.financing_contracts import OFFERING
+from rackstream.domain.signing.codec import to_hex
+from rackstream.operations.deployment import roles
+from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER, PREVIEWS
+from rackstream.operations.deployment.financing_contracts import (
+    REPLACEMENT_NOTICE_SECONDS,
+    has_replacement_notice,
+)
 from rackstream.operations.deployment.network import connected_chain_id, query_chain
+from rackstream.operations.deployment.previews import deploy_preview
 from rackstream.operations.deployment.record import DIRECTORY, Record
 from rackstream.operations.deployment.system import (
     DeploymentError,
     RoleHolders,
+    System,
     deploy_system,
     instance,
-    selector,
+    replacement_notice_calls,
 )
 from rackstream.types import LOCAL_CHAIN_ID
 
@@ -85,8 +92,8 @@ def roll_out(
        which has no value, except on a main network.
     4. Deploy missing contracts, recording each before the next one, and grant missing roles. A new
        deployment gets the dispute window.
-    5. On a local chain: deploy the Offering. From then on, replacing an issuer needs notice. In an
-       existing deployment only the Authority's admin can do this.
+    5. Add the Offering, and on a local chain the previews. From then on, replacing an issuer needs
+       notice, so an existing deployment gets them only with its admin's agreement.
     6. Verify everything again.
 
     On a chain that is not local, contracts must belong to a release unless `unreleased` is set.
@@ -98,9 +105,12 @@ def roll_out(
         yield f"{key}: created by an interrupted run, now recorded"
     record.verify()
     releases = record.releases()
+    lacks_offering = OFFERING in releases and not _may_have_offering(record, deployer)
+    if lacks_offering:
+        del releases[OFFERING]
     if record.chain_id != LOCAL_CHAIN_ID and not unreleased:
         _require_released(record, releases)
-    before = set(record.contracts())
+    before = set(record.addresses())
     if stablecoin is not None:
         if not chain.provider.get_code(stablecoin):
             raise DeploymentError(f"--stablecoin {stablecoin}: no contract at this address")
@@ -117,8 +127,6 @@ def roll_out(
         record.chain_id, lambda client: Stablecoin(client, known_coin).takes_authorizations()
     ):
         yield _NO_AUTHORIZATIONS.format(known_coin)
-    has_offering = OFFERING in record.deployment.previews
-    adds_offering = not has_offering and _can_add_offering(record, deployer)
     with record.deploying(deployer):
         system = deploy_system(
             deployer,
@@ -129,51 +137,41 @@ def roll_out(
             releases=releases,
             test_dollar=test_dollar,
             dispute_window_seconds=dispute_window_seconds,
-            replacement_notice_seconds=previews.REPLACEMENT_NOTICE_SECONDS
-            if has_offering or adds_offering or _has_replacement_notice(record)
-            else 0,
+            replacement_notice_seconds=REPLACEMENT_NOTICE_SECONDS if OFFERING in releases else 0,
         )
-        if adds_offering:
-            record.add_preview(OFFERING, previews.deploy_offering(system, deployer))
+        if OFFERING in releases and record.chain_id == LOCAL_CHAIN_ID:
+            for name in PREVIEWS:
+                if name not in before:
+                    record.add_preview(name, deploy_preview(name, system, deployer))
     record.verify()
-    for key, entry in record.contracts().items():
-        yield f"{key:20} {entry.address}  {'as recorded' if key in before else 'deployed'}"
-    for key, entry in record.deployment.previews.items():
-        yield f"{key:20} {entry.address}  {'deployed' if adds_offering else 'as recorded'}"
-    if _has_previews(record) and OFFERING not in record.deployment.previews:
-        yield f"{OFFERING:20} missing: run this as the Authority's admin to add it"
+    for key, address in record.addresses().items():
+        yield f"{key:20} {address}  {'as recorded' if key in before else 'deployed'}"
+    if lacks_offering:
+        yield _how_to_add_offering(system, holders.registrar)
     yield f"record: {record.path}"
     if record.deployment.money_note is not None:
         yield f"{record.deployment.money_note} The deployer mints them: mint_test_usd"
 
 
-def _has_previews(record: Record) -> bool:
-    """Whether contracts that belong to no release can be deployed."""
-    return record.chain_id == LOCAL_CHAIN_ID
-
-
-def _has_replacement_notice(record: Record) -> bool:
-    """Whether replacing an issuer needs notice already, such as after an interrupted run."""
-    if not {"Authority", "ClusterRegistry"} <= record.deployment.contracts.keys():
-        return False
-    authority, registry = (
-        instance(name, record.deployment.address_of(name))
-        for name in ("Authority", "ClusterRegistry")
-    )
-    replace_issuer = selector(registry, "replaceIssuer")
-    role = int(authority.getTargetFunctionRole(registry, replace_issuer))
-    return role == roles.REPLACEMENT_ROLE
-
-
-def _can_add_offering(record: Record, deployer: AccountAPI) -> bool:
-    """Whether the deployer can also set the role that an Offering needs."""
-    if not _has_previews(record):
-        return False
-    if "Authority" not in record.deployment.contracts:
+def _may_have_offering(record: Record, deployer: AccountAPI) -> bool:
+    """Whether replacing an issuer needs notice, or the deployer can arrange that."""
+    known = record.deployment
+    if not known.contracts or known.find(OFFERING) or has_replacement_notice(record):
         return True
-    authority = instance("Authority", record.deployment.address_of("Authority"))
-    is_admin, _ = authority.hasRole(roles.ADMIN_ROLE, deployer)
-    return bool(is_admin)
+    authority = instance("Authority", known.address_of("Authority"))
+    is_admin, delay_seconds = authority.hasRole(roles.ADMIN_ROLE, deployer)
+    return bool(is_admin) and not delay_seconds
+
+
+def _how_to_add_offering(system: System, registrar: str) -> str:
+    """A multi-signature account or a timelock cannot run a command, so it gets the transaction."""
+    calls = replacement_notice_calls(system, registrar, REPLACEMENT_NOTICE_SECONDS)
+    return (
+        f"{OFFERING:20} missing: run this as the Authority's admin to add it. Or run it again after"
+        " the admin has sent this transaction, which makes the registrar give 14 days' notice of"
+        f" a new issuer:\n  to    {system.authority.address}\n"
+        f"  data  {to_hex(bytes(system.authority.multicall.encode_input(calls)))}"
+    )
 
 
 def _require_test_dollar(record: Record) -> None:
@@ -196,7 +194,7 @@ def _require_released(record: Record, releases: Mapping[str, Release]) -> None:
     missing = [
         name
         for name, release in releases.items()
-        if release.name == UNRELEASED and name not in record.contracts()
+        if release.name == UNRELEASED and name not in {*record.contracts(), *PER_CLUSTER}
     ]
     if missing:
         raise DeploymentError(

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Protocol
+from typing import Any, Final, NoReturn, Protocol
 
 from ape import chain
 from ape.api import AccountAPI
@@ -22,9 +22,16 @@ from eth_utils.address import is_address, to_checksum_address
 from eth_utils.crypto import keccak
 
 from rackstream.chain.contract_releases import Release
-from rackstream.errors import RackstreamError
+from rackstream.errors import DeploymentMissing, RackstreamError
 from rackstream.operations.deployment import roles
-from rackstream.operations.deployment.artifacts import SHARE, container, current
+from rackstream.operations.deployment.artifacts import (
+    OFFERING,
+    PER_CLUSTER,
+    SHARE,
+    container,
+    current,
+)
+from rackstream.operations.deployment.network import connected_chain_id
 
 LOCAL_CHAIN_ID = 31337
 
@@ -73,6 +80,22 @@ class RoleHolders:
         ]
 
 
+class NotDeployed:
+    """Placeholder for a contract that came with a later release and is not deployed yet.
+
+    Any access raises DeploymentMissing.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __getattr__(self, _: str) -> NoReturn:
+        raise DeploymentMissing(
+            connected_chain_id(),
+            f"{self._name}. `rackstream run deploy` adds it, signed by the Authority's admin",
+        )
+
+
 @dataclass(frozen=True)
 class System:
     """The deployed contracts. The stablecoin has USDC's interface, as TestUsd does.
@@ -97,11 +120,18 @@ class System:
     payments: ContractInstance
     settler: ContractInstance
     related: ContractInstance
+    offering: ContractInstance
 
     @classmethod
     def of(cls, contracts: Mapping[str, Any], releases: Mapping[str, Release]) -> System:
         """Create the system from its contracts by name."""
-        return cls(releases, **{field: contracts[name] for field, name in _FIELDS.items()})
+        found = {field: contracts.get(name, NotDeployed(name)) for field, name in _FIELDS.items()}
+        return cls(releases, **found)
+
+    def by_name(self) -> dict[str, ContractInstance]:
+        """The contracts that are deployed."""
+        named = {name: getattr(self, field) for field, name in _FIELDS.items()}
+        return {name: one for name, one in named.items() if not isinstance(one, NotDeployed)}
 
     def share_at(self, address: str) -> ContractInstance:
         """A cluster's share at its registered address."""
@@ -125,6 +155,7 @@ _FIELDS: Final[Mapping[str, str]] = {
     "payments": "InferencePayments",
     "settler": "X402Settler",
     "related": "RelatedParties",
+    "offering": OFFERING,
 }
 """Field of System → name of its contract."""
 
@@ -182,7 +213,7 @@ def deploy_system(
     releases = releases or dict.fromkeys(current().contracts, current())
     sources: dict[str, Any] = {"deployer": deployer.address, "treasury": holders.admin}
     for name, release in releases.items():
-        if name == SHARE:
+        if name in PER_CLUSTER:
             continue
         arguments = tuple(sources[source] for source in release.contracts[name].constructor)
         sources[name] = _deploy_or_reuse(name, release, arguments, deployer, known, on_deployed)
@@ -208,21 +239,17 @@ def configure(
     """
     calls = list(_first_window(system, dispute_window_seconds))
     grants: list[tuple[int, str]] = []
-    for field, name in _FIELDS.items():
-        contract, released = getattr(system, field), system.releases[name].contracts[name]
-        restricted = released.restricted
+    for name, contract in system.by_name().items():
+        released = system.releases[name].contracts[name]
+        restricted = dict(released.restricted)
         if replacement_notice_seconds and name == "ClusterRegistry":
-            restricted = {**restricted, "replaceIssuer": roles.REPLACEMENT_ROLE}
+            del restricted["replaceIssuer"]
         calls += _function_roles(system.authority, contract, restricted)
         if released.role is not None:
             grants.append((released.role, contract.address))
     calls += _role_grants(system.authority, [*grants, *holders.grants()])
     if replacement_notice_seconds:
-        calls += _role_grants(
-            system.authority,
-            [(roles.REPLACEMENT_ROLE, holders.registrar)],
-            replacement_notice_seconds,
-        )
+        calls += replacement_notice_calls(system, holders.registrar, replacement_notice_seconds)
     is_admin, _ = system.authority.hasRole(roles.ADMIN_ROLE, deployer)
     if calls:
         if not is_admin:
@@ -233,6 +260,15 @@ def configure(
         system.authority.multicall(calls, sender=deployer)
     if is_admin and deployer.address != holders.admin:
         system.authority.renounceRole(roles.ADMIN_ROLE, deployer, sender=deployer)
+
+
+def replacement_notice_calls(system: System, registrar: str, seconds: int) -> list[bytes]:
+    """The missing calls of the Authority after which replacing an issuer needs notice."""
+    role = roles.REPLACEMENT_ROLE
+    return [
+        *_function_roles(system.authority, system.registry, {"replaceIssuer": role}),
+        *_role_grants(system.authority, [(role, registrar)], seconds),
+    ]
 
 
 def deploy_share(

@@ -14,10 +14,9 @@ from rackstream.errors import NotFound
 from rackstream.financing.followed_events import first_block
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
-from rackstream.operations.deployment.financing_contracts import preview_at
 from rackstream.operations.deployment.network import newest_time
 from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
+from rackstream.operations.deployment.system import DeploymentError, System, instance
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.income import approve
 from rackstream.operations.raising.offering_refusals import holding_rule
@@ -33,7 +32,7 @@ class LendingRefused(DeploymentError):
 
 def facilities_of(vehicle: ContractInstance) -> tuple[ContractInstance, ...]:
     """A cluster's facilities, the most senior first."""
-    return tuple(preview_at("Facility", str(address)) for address in vehicle.facilities())
+    return tuple(instance("Facility", str(address)) for address in vehicle.facilities())
 
 
 def debts_of(vehicle: ContractInstance) -> dict[Address, int]:

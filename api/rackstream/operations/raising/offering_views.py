@@ -11,14 +11,13 @@ from ape.contracts import ContractInstance
 from rackstream.chain.finance_views import OfferingState
 from rackstream.formatting import exact_dollars
 from rackstream.operations.clusters import require_cluster, share_of
+from rackstream.operations.deployment.artifacts import OFFERING
 from rackstream.operations.deployment.financing_contracts import (
-    OFFERING,
     offering_of,
-    preview_at,
     vehicle_of,
 )
 from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError
+from rackstream.operations.deployment.system import DeploymentError, instance
 from rackstream.operations.events import newest_first
 from rackstream.operations.raising.offering_refusals import STATE_WORDS
 from rackstream.operations.raising.offering_terms import LoanLimits, PriorClaims, SaleTerms
@@ -73,11 +72,11 @@ def read_offering(record: Record, cluster_id: int) -> OfferingView:
 
 def read_prior_claims(record: Record, view: OfferingView) -> PriorClaims:
     """What ranks before the holders, as the sponsor fixed it."""
-    vehicle = preview_at("Vehicle", view.vehicle)
+    vehicle = instance("Vehicle", view.vehicle)
     _, _, max_tariff, max_contracted_rate, *_ = charter_of(record, vehicle)
     loans = tuple(
         LoanLimits(int(one.PRINCIPAL_LIMIT_USD6()), int(one.RATE_LIMIT_BPS()))
-        for one in (preview_at("Facility", str(address)) for address in vehicle.facilities())
+        for one in (instance("Facility", str(address)) for address in vehicle.facilities())
     )
     return PriorClaims(int(max_tariff), int(max_contracted_rate), loans)
 
@@ -89,7 +88,7 @@ def charter_of(record: Record, vehicle: ContractInstance) -> tuple[Any, ...]:
             "Vehicle",
             str(vehicle.address),
             ["VehicleConstituted"],
-            from_block=record.deployment.previews[OFFERING].block,
+            from_block=record.deployment.record_of(OFFERING).block,
         )
     )
     return tuple(event.fields["charter"])

@@ -21,19 +21,22 @@ from rackstream.errors import ConfigurationError
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.operations import clusters
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment import previews, roles
+from rackstream.operations.deployment import roles
+from rackstream.operations.deployment.artifacts import OFFERING
 from rackstream.operations.deployment.financing_contracts import (
-    OFFERING,
+    LoanCeiling,
+    deploy_facility,
+    deploy_vehicle,
     find_vehicle,
+    has_replacement_notice,
     offering_of,
-    preview_at,
-    require_facility_code,
+    require_genuine_facility,
     vehicle_of,
 )
 from rackstream.operations.deployment.network import simulate
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import members_of
-from rackstream.operations.deployment.system import DeploymentError
+from rackstream.operations.deployment.system import DeploymentError, instance
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.raising.offering_refusals import holding_rule, require_possible
 from rackstream.operations.raising.offering_terms import OfferingPlan
@@ -110,13 +113,18 @@ def offer(
     DeploymentError if the cluster has another trustee or other terms.
     """
     plan, system = plan_of(cluster), record.system()
-    offering = offering_of(record)
+    offering_of(record)
+    if not has_replacement_notice(record):
+        raise DeploymentError(
+            "the registrar could replace a Vehicle without notice: the Authority's admin must"
+            " finish `rackstream run deploy` first"
+        )
     done = []
     vehicle = _find_own_vehicle(record, cluster, sponsor)
     if vehicle is None:
         plan.sale.check(pending_time())
         owner = sponsor or str(registrar.address)
-        vehicle = previews.deploy_vehicle(system, offering, owner, registrar)
+        vehicle = deploy_vehicle(system, owner, registrar)
         done.append("Vehicle deployed")
     is_constituted = bool(vehicle.clusterId())
     registered = clusters.register_cluster(
@@ -189,9 +197,9 @@ def _require_terms(
     if _values(charter_of(record, vehicle)) != _values(plan.charter.as_struct()):
         different.append("operator, transfer agent, limits or caps")
     ceilings = [(loan.principal_usd6, loan.rate_bps) for loan in plan.loans]
-    facilities = [preview_at("Facility", str(one)) for one in vehicle.facilities()]
+    facilities = [instance("Facility", str(one)) for one in vehicle.facilities()]
     for facility in facilities:
-        require_facility_code(record.system(), facility, vehicle, cluster_id)
+        require_genuine_facility(record, facility, vehicle, cluster_id)
     limits = [(one.PRINCIPAL_LIMIT_USD6(), one.RATE_LIMIT_BPS()) for one in facilities]
     if limits != ceilings:
         different.append("loans")
@@ -250,12 +258,12 @@ def constitute(record: Record, cluster_id: int, plan: OfferingPlan, sponsor: Acc
     without_loans: list[object] = [cluster_id, [], charter, terms]
     require_possible(vehicle, "constitute", without_loans, str(sponsor.address))
     facilities = [
-        previews.deploy_facility(
+        deploy_facility(
             system,
             vehicle,
             cluster_id,
             f"Loan {rank} of cluster {cluster_id}",
-            previews.LoanCeiling(loan.principal_usd6, loan.rate_bps),
+            LoanCeiling(loan.principal_usd6, loan.rate_bps),
             sponsor,
         )
         for rank, loan in enumerate(plan.loans, start=1)
@@ -341,7 +349,7 @@ def pay_supplier(record: Record, cluster_id: int, sender: AccountAPI) -> Supplie
 
 def subscribers(record: Record, cluster_id: int) -> list[str]:
     """All accounts that ever subscribed, the first ones first."""
-    entry = record.deployment.previews[OFFERING]
+    entry = record.deployment.record_of(OFFERING)
     events = newest_first(
         OFFERING,
         str(entry.address),

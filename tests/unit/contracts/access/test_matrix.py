@@ -17,6 +17,7 @@ from ape.contracts import ContractInstance
 from ethpm_types.abi import MethodABI
 
 from rackstream.operations.deployment import roles
+from rackstream.operations.deployment.artifacts import PREVIEWS
 from tests.support.access import (
     MISSING_POWER,
     UNAUTHORIZED,
@@ -39,8 +40,8 @@ ABSTRACT = {
     "PaymentChannels",
     "ShareBase",
 }
-PREVIEWS = {"Consents", "Facility", "Offering", "Vehicle"}
-"""Contracts without a release. `tests/invariant/finance` covers who may call them."""
+FINANCE = {"Consents", "Facility", "Offering", "Vehicle"}
+"""They check callers themselves. `tests/invariant/finance` covers who may call them."""
 RESTRICTED = [(c, f) for c, functions in roles.RESTRICTED.items() for f in functions]
 OVER_CLUSTER = [(c, f) for c, functions in roles.OVER_CLUSTER.items() for f in functions]
 NAMING_NO_CLUSTER = {"ClusterShare", "IdentityRegistry"}
@@ -88,7 +89,7 @@ def test_tables__every_authorised_contract__is_in_them() -> None:
         name
         for name, container in project.load_contracts().items()
         if any(abi.name == "setAuthority" for abi in container.contract_type.mutable_methods)
-        and name not in ABSTRACT | CODE_ALONE | PREVIEWS
+        and name not in ABSTRACT | CODE_ALONE | FINANCE | PREVIEWS.keys()
     }
     assert authorised == set(CONTRACTS) - UNGUARDED
 

@@ -7,8 +7,7 @@ from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment import contract_build, previews
-from rackstream.operations.deployment.previews import PreviewRefused, deploy_offering
+from rackstream.operations.deployment.financing_contracts import REPLACEMENT_NOTICE_SECONDS
 from rackstream.operations.deployment.system import RoleHolders, configure
 from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.raising import HARD_CAP, PRICE, Raise, offer_shares
@@ -57,25 +56,6 @@ def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_
     assert raised.share.streamState().fundedUsd6 > 0
 
 
-def test_deploy_preview__without_a_compiler__deploys_what_the_package_has(
-    scenario: Scenario, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    compiled = deploy_offering(scenario.system, scenario.deployer)
-    monkeypatch.setattr(contract_build, "is_checkout", lambda: False)
-    packaged = deploy_offering(scenario.system, scenario.deployer)
-
-    assert packaged.stateOf(1) == 0
-    assert packaged.code == compiled.code
-
-
-def test_deploy_preview__chain_that_is_not_local__is_refused(
-    scenario: Scenario, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(previews, "connected_chain_id", lambda: 8453)
-    with pytest.raises(PreviewRefused, match=r"Offering .* this is chain 8453"):
-        previews.deploy_offering(scenario.system, scenario.deployer)
-
-
 def test_configure__replacement_notice__vehicle_is_replaced_after_two_weeks(
     raised: Raise,
     admin: AccountAPI,
@@ -84,7 +64,7 @@ def test_configure__replacement_notice__vehicle_is_replaced_after_two_weeks(
     role_holders: RoleHolders,
 ) -> None:
     system = raised.scenario.system
-    notice = previews.REPLACEMENT_NOTICE_SECONDS
+    notice = REPLACEMENT_NOTICE_SECONDS
     configure(system, admin, role_holders, replacement_notice_seconds=notice)
     arguments = raised.cluster_id, raised.vehicle, attacker
     call = system.registry.replaceIssuer.encode_input(*arguments)

@@ -21,7 +21,6 @@ from rackstream.financing.loan_reader import LoansReading
 from rackstream.operations.console import loan_verbs
 from rackstream.operations.console.investor_verbs import InvestorConsole
 from rackstream.operations.deployment import roles
-from rackstream.operations.deployment.financing_contracts import OFFERING
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.lending.consents import NotReady
 from rackstream.operations.lending.loans import LendingRefused
@@ -59,7 +58,6 @@ def borrowing(
     system = record.system()
     life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
     found = offer_and_borrow(life, issuer, newcomer, transfer_agent, relayer)
-    record.add_preview(OFFERING, found.raised.offering)
     let_name_reporters(system, oracle_admin, admin)
     keys = tuple(reporter_keys(4))
     system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)

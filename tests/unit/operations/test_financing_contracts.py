@@ -1,0 +1,50 @@
+"""The registrar accepts only facilities that were created from the released code."""
+
+import pytest
+from ape import chain
+
+from rackstream.chain.abi import contract_abi
+from rackstream.operations.deployment.financing_contracts import (
+    LoanCeiling,
+    deploy_facility,
+    require_genuine_facility,
+)
+from rackstream.operations.deployment.system import DeploymentError, instance
+from tests.support.raising import found_cluster
+from tests.support.scenario import USD, Scenario
+
+
+@pytest.fixture(scope="module")
+def founded(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
+    system = record.system()
+    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    vehicle, cluster_id, _ = found_cluster(life, issuer)
+    ceiling = LoanCeiling(1_000 * USD, 1_200)
+    return deploy_facility(system, vehicle, cluster_id, "L", ceiling, issuer), vehicle, cluster_id
+
+
+def test_require_genuine_facility__made_for_another_cluster__is_refused(record, founded):
+    facility, vehicle, cluster_id = founded
+    require_genuine_facility(record, facility, vehicle, cluster_id)
+
+    with pytest.raises(DeploymentError, match="is not a Facility"):
+        require_genuine_facility(record, facility, vehicle, cluster_id + 1)
+
+
+@pytest.mark.parametrize("emits_event", [False, True])
+def test_require_genuine_facility__same_code_with_forged_storage__is_refused(
+    record, founded, issuer, emits_event
+):
+    genuine, vehicle, cluster_id = founded
+    topic = contract_abi("Facility").events["AuthorityUpdated"].topic
+    event = f"7f{topic.hex()}60205fa1" if emits_event else ""
+    one_in_slot_2 = "6001600255"
+    address = f"73{genuine.address[2:]}"
+    return_its_code = f"{address}3b805f5f{address}3c5ff3"
+    creation = {"from": issuer.address, "data": f"0x{event}{one_in_slot_2}{return_its_code}"}
+    sent = chain.provider.make_request("eth_sendTransaction", [creation])
+    forged = instance("Facility", chain.provider.get_receipt(sent).contract_address)
+    assert (forged.code, forged.totalSupply()) == (genuine.code, 1)
+
+    with pytest.raises(DeploymentError, match="is not a Facility"):
+        require_genuine_facility(record, forged, vehicle, cluster_id)
