@@ -15,11 +15,15 @@ LAYERS = {
     "revenue": 4,
     "payments": 5,
     "finance": 5,
+    "market": 5,
     # Test tokens stand beside the house: they may use any of it, and nothing of it uses them.
     "mocks": 99,
 }
 
 OPEN_TO_ALL = {"types", "libraries", "access"}
+
+SHARED = {"contracts/oracle/Quorum.sol"}
+"""Pure libraries that other modules use: signatures of reporters are checked in one place."""
 
 
 def _module(path: str) -> str:
@@ -66,7 +70,9 @@ def test_imports__between_modules__only_what_is_shown_to_others() -> None:
     inner = [
         f"{source} imports {target}"
         for source, target in _crossings()
-        if _module(target) not in OPEN_TO_ALL and "/interfaces/" not in target
+        if _module(target) not in OPEN_TO_ALL
+        and "/interfaces/" not in target
+        and target not in SHARED
     ]
     assert not inner
 

@@ -22,7 +22,11 @@ SOURCES = (".", "api")
 OWN_PACKAGES = {"rackstream", "scripts"}
 
 PARTS = {
-    "": ("api/rackstream/agent/**/*.py", "api/rackstream/client/**/*.py"),
+    "": (
+        "api/rackstream/access/**/*.py",
+        "api/rackstream/agent/**/*.py",
+        "api/rackstream/client/**/*.py",
+    ),
     "mcp": ("api/rackstream/mcp/**/*.py",),
     "server": (
         "api/rackstream/gateway/**/*.py",
