@@ -19,11 +19,13 @@ from tests.bench.gateway.replay import recorded, replay
 from tests.bench.gateway.results import Results, publish
 from tests.bench.gateway.scene import Scene
 from tests.bench.gateway.speed import (
+    DIRECT,
     FEW,
     FREE,
     LITELLM,
     OFFICIAL,
     PAID,
+    SHORT,
     STREAM,
     WHOLE,
     measure_latency,
@@ -67,6 +69,7 @@ def test_gateway__paid_free_and_official__published(
         for latency in measure_latency(scene, shape, connections)
     ]
     rounds = [
+        *measure_throughput(scene, SHORT, (PAID, LITELLM, DIRECT)),
         *measure_throughput(scene, WHOLE, (PAID, FREE, LITELLM, OFFICIAL)),
         *measure_throughput(scene, STREAM, (PAID, FREE, LITELLM)),
     ]

@@ -21,6 +21,7 @@ from tests.bench.gateway.speed import (
     LITELLM,
     OFFICIAL,
     PAID,
+    SHORT,
     STREAM,
     WHOLE,
     Latency,
@@ -33,6 +34,7 @@ LEDGER = Path(__file__).parents[2] / "gas" / "ledger.json"
 
 SHAPES = (WHOLE.name, STREAM.name)
 
+LEAST_PER_SECOND = 1_000
 LEAST_SHARE = 0.6
 MOST_MEDIAN_MS, MOST_P99_MS = 3.0, 15.0
 LEAST_TIMES_OFFICIAL = 20.0
@@ -111,6 +113,13 @@ class Results:
         }
 
     def aims(self) -> Iterator[Aim]:
+        for shape in (SHORT.name, WHOLE.name):
+            rate = self.per_second(shape, PAID)
+            yield Aim(
+                f"{shape}: at least {LEAST_PER_SECOND:,} paid requests a second",
+                rate >= LEAST_PER_SECOND,
+                f"{rate:,.0f}",
+            )
         for shape in SHAPES:
             share = self.share(shape)
             yield Aim(
@@ -171,8 +180,8 @@ class Results:
 
 def _throughput(results: Results) -> Table:
     lines = []
-    for shape in SHAPES:
-        for server in (PAID, FREE, LITELLM, OFFICIAL):
+    for shape in (SHORT.name, *SHAPES):
+        for server in (PAID, FREE, LITELLM, OFFICIAL, DIRECT):
             rounds = results.rounds_of(shape, server)
             if not rounds:
                 continue

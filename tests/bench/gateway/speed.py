@@ -21,13 +21,16 @@ WHOLE = Shape("whole", 1_469, 13, is_stream=False)
 STREAM = Shape("stream", 1_469, 13, is_stream=True)
 """The middle of the recorded requests, in and out."""
 
+SHORT = Shape("short", 20, 13, is_stream=False)
+"""Shows the gateway's own work: the longer prompts are tokenized twice, in Python."""
+
 ROUNDS = 5
 ROUND_SECONDS = 4.0
 LATENCY_SECONDS = 10.0
 FEW = (1, 4)
 """Connections at low load."""
 
-# More than one connection sends in a round, or in the time for latencies.
+# For one connection. A round ends early when they are used up.
 _SIGNED_A_ROUND, _SIGNED_FOR_LATENCY = 60, 3_000
 
 
@@ -107,8 +110,8 @@ def _round(scene: Scene, shape: Shape, server: Server, bodies: Sequence[str]) ->
     answers, load_seconds = _ask(scene, server, bodies, ROUND_SECONDS)
     after = _cpu_seconds(server.processes)
     good = [answer for answer in answers if answer.is_good]
-    # A slow server answers its first requests only after the round.
-    ended = max([ROUND_SECONDS, *(answer.last for answer in answers)])
+    # A slow server answers its first requests only after the round; a fast one is done before.
+    ended = max(answer.last for answer in answers)
     took = {name: after[name] - before[name] for name in after} | {"load": load_seconds}
     return Round(
         shape.name,
