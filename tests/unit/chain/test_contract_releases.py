@@ -14,7 +14,10 @@ from rackstream.chain.contract_releases import UNRELEASED, load, newest_name, pa
 from rackstream.errors import ConfigurationError, UnknownRelease
 
 # Never edit a line here: deployments are verified, continued and served with these files.
-FINISHED = {"0.1.0": "613cb12f4796292f4c4cbf5e52072ca581d4afc13386842023b03349dc0c9383"}
+FINISHED = {
+    "0.1.0": "613cb12f4796292f4c4cbf5e52072ca581d4afc13386842023b03349dc0c9383",
+    "0.2.0": "47f9179685e081947cf8bcf59f0b3ff67375b94d72a43c42da425f6b022d5eff",
+}
 
 
 @pytest.fixture
@@ -39,6 +42,13 @@ def test_finished__every_release__has_its_original_digest() -> None:
 
     assert digests == FINISHED
     assert listed == "".join(f"{digest}  {name}.json\n" for name, digest in digests.items())
+
+
+def test_load__second_release__has_the_abis_of_the_first() -> None:
+    first, second = load("0.1.0").contracts, load("0.2.0").contracts
+
+    assert [name for name in first if first[name].abi != second[name].abi] == []
+    assert second.keys() - first.keys() == {"Offering", "Vehicle", "Facility"}
 
 
 def test_files__in_the_repository__at_most_one_is_unfinished() -> None:
