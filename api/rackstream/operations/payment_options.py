@@ -45,19 +45,9 @@ class WantedPayment:
         `done` words that, such as "lent {} to this loan". Ends the command if a transaction of the
         payer is not mined yet: it could be this payment.
         """
-        from ape import chain
-
         from rackstream.formatting import exact_dollars
 
-        sent, mined = (
-            int(chain.provider.make_request("eth_getTransactionCount", [payer, block]), 16)
-            for block in ("pending", "latest")
-        )
-        if sent > mined:
-            raise click.ClickException(
-                f"nothing sent: a transaction of {payer} is not mined yet, and could be this"
-                " payment. Try again when it is mined"
-            )
+        require_nothing_pending(payer)
         before = paid_usd6()
         if before:
             click.echo(f"{payer} has already {done.format(exact_dollars(before))}")
@@ -66,3 +56,18 @@ class WantedPayment:
         if before >= self.total_usd6:
             click.echo(f"nothing sent: the total of {exact_dollars(self.total_usd6)} is reached")
         return max(self.total_usd6 - before, 0)
+
+
+def require_nothing_pending(payer: str) -> None:
+    """End the command while a transaction of `payer` is not mined."""
+    from ape import chain
+
+    sent, mined = (
+        int(chain.provider.make_request("eth_getTransactionCount", [payer, block]), 16)
+        for block in ("pending", "latest")
+    )
+    if sent > mined:
+        raise click.ClickException(
+            f"nothing sent: a transaction of {payer} is not mined yet, and could be this"
+            " payment. Try again when it is mined"
+        )

@@ -27,6 +27,12 @@ from rackstream.operations.command_line import (
 @click.option(
     "--investor", type=Wallet(), help="Who gets the shares, and any refund. Default: who pays."
 )
+@click.option(
+    "--in-all",
+    is_flag=True,
+    help="--shares includes the investor's earlier subscriptions. Only the rest is paid for, so the"
+    " command is safe to repeat.",
+)
 @yes_option
 def cli(
     account: str | None,
@@ -35,6 +41,7 @@ def cli(
     investor: str | None,
     yes: bool,
     deployments: Path | None,
+    in_all: bool = False,
 ) -> None:
     """Subscribe to the shares of an offered cluster.
 
@@ -43,6 +50,7 @@ def cli(
     before, the command asks whether these shares come on top.
     """
     from rackstream.formatting import exact_dollars
+    from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import offering_views, subscriptions
 
     payer = signer(account)
@@ -55,8 +63,15 @@ def cli(
     who = investor or str(payer.address)
     if who != str(payer.address):
         click.echo(f"The shares, and any refund, go to {who}, not to the account that pays.")
+    if in_all:
+        require_nothing_pending(str(payer.address))
     if before := subscriptions.subscribed(record, cluster_id, who):
         click.echo(f"{who} has already subscribed to {before:,} shares.")
+        if in_all:
+            shares -= before
+            if shares <= 0:
+                click.echo("nothing sent")
+                return
         confirm(f"Subscribe to {shares:,} more, {before + shares:,} in all?", yes)
     paid = subscriptions.subscribe(record, cluster_id, shares, who, payer)
     click.echo(f"{exact_dollars(paid)} paid for {shares:,} shares of {who}")

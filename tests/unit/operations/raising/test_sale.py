@@ -312,13 +312,14 @@ def test_subscribe__repeated__asks_before_it_pays_again(
     scenario.give_usd(holder, 6_000 * USD)
     alias = f"TEST::{[one.address for one in accounts].index(holder.address)}"
 
-    def run(*, yes: bool) -> None:
+    def run(*, yes: bool, shares: int = 20, in_all: bool = False) -> None:
         command = subscribe_command.cli.callback
         assert command is not None
         command(
             account=alias,
             cluster_id=offered,
-            shares=20,
+            shares=shares,
+            in_all=in_all,
             investor=None,
             yes=yes,
             deployments=records,
@@ -333,6 +334,9 @@ def test_subscribe__repeated__asks_before_it_pays_again(
     assert subscriptions.subscribed(record, offered, holder.address) == 20
     run(yes=True)
     assert subscriptions.subscribed(record, offered, holder.address) == 40
+    for shares in (50, 50, 20):
+        run(yes=True, shares=shares, in_all=True)
+        assert subscriptions.subscribed(record, offered, holder.address) == 50
 
 
 def test_withdraw__subscription__is_paid_back_until_two_days_before_the_end(
