@@ -60,6 +60,12 @@ def exact_dollars(usd6: int) -> str:
     return dollars(usd6, decimals=6)
 
 
+def price(usd6: int) -> str:
+    """Dollars with cents, and with as many of the other four decimals as are needed."""
+    text = exact_dollars(usd6)
+    return text[:-4] + text[-4:].rstrip("0")
+
+
 def fine_dollars(usd6: Fraction, decimals: int = 15) -> str:
     """A non-negative fraction of 10⁻⁶ dollars as dollars, rounded down to the given decimals."""
     whole, part = divmod(usd6 * 10**decimals // UNIT, 10**decimals)

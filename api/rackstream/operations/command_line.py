@@ -7,7 +7,7 @@ modules at the top; a command imports the rest when it runs.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import wraps
 from pathlib import Path
@@ -214,6 +214,25 @@ def confirm(question: str, yes: bool) -> None:
     """Ask at the terminal, unless `--yes` was given. Ends the command if the answer is no."""
     if not yes:
         click.confirm(question, abort=True)
+
+
+def chosen_action(
+    actions: Mapping[str, tuple[Sequence[str], Sequence[str]]], options: Mapping[str, object]
+) -> str:
+    """The first of `actions` that was given as an option. Each lists the options that it requires
+    and those that it allows; any other is a usage error.
+    """
+    flags = {name: f"--{name.replace('_', '-')}" for name in options}
+    given = [name for name, value in options.items() if value is not None and value is not False]
+    action = next((name for name in actions if name in given), None)
+    if action is None:
+        raise click.UsageError(f"give one of {', '.join(flags[name] for name in actions)}")
+    required, allowed = actions[action]
+    if others := [flags[name] for name in given if name not in (action, *required, *allowed)]:
+        raise click.UsageError(f"{flags[action]} cannot be combined with {others[0]}")
+    if missing := [flags[name] for name in required if name not in given]:
+        raise click.UsageError(f"{flags[action]} requires {' and '.join(missing)}")
+    return action
 
 
 EPOCH_HELP = "Hours since 1970, as the console's uptime() shows them."

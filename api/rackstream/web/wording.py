@@ -6,14 +6,8 @@ from datetime import UTC, date, datetime
 from fractions import Fraction
 
 from rackstream import formatting
-from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, exact_dollars, fine_dollars
+from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, fine_dollars, price
 from rackstream.types import EPOCH_SECONDS
-
-
-def price(usd6: int) -> str:
-    """Dollars with cents, and with as many of the other four decimals as are needed."""
-    text = exact_dollars(usd6)
-    return text[:-4] + text[-4:].rstrip("0")
 
 
 def rate(usd6_a_second: Fraction) -> str:

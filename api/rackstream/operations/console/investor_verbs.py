@@ -30,6 +30,7 @@ from rackstream.operations.console.loan_verbs import LoanVerbs
 from rackstream.operations.console.offering_verbs import OfferingVerbs
 from rackstream.operations.console.share_verbs import ShareVerbs
 from rackstream.operations.console.tables import gpu_hours, money, money_in_line, numbers, table_of
+from rackstream.operations.console.trade_verbs import TradeVerbs
 from rackstream.operations.console.wallets import account_of, address_of, sender_for
 from rackstream.operations.failures import describe_error
 from rackstream.operations.income import claim_many
@@ -59,9 +60,12 @@ class InvestorConsole:
         named = os.environ.get(DEPLOYMENTS_VARIABLE)
         self._directory = directory or named or None
         self._output = output or standard_output()
-        self._share_verbs = ShareVerbs(self._directory, self._output)
-        self._offering_verbs = OfferingVerbs(self._directory, self._output)
-        self._loan_verbs = LoanVerbs(self._directory, self._output)
+        self._groups = (
+            ShareVerbs(self._directory, self._output),
+            OfferingVerbs(self._directory, self._output),
+            LoanVerbs(self._directory, self._output),
+            TradeVerbs(self._directory, self._output),
+        )
 
     def verbs(self) -> Mapping[str, Callable[..., None]]:
         """The functions by their names in the console."""
@@ -76,9 +80,9 @@ class InvestorConsole:
             "quality": self._verb(self.quality),
             "inference": self._verb(self.inference),
             "trace": self._verb(self.trace),
-            **{name: self._verb(function) for name, function in self._share_verbs.verbs().items()},
-            **{name: self._verb(verb) for name, verb in self._offering_verbs.verbs().items()},
-            **{name: self._verb(verb) for name, verb in self._loan_verbs.verbs().items()},
+            **{
+                name: self._verb(verb) for one in self._groups for name, verb in one.verbs().items()
+            },
             "help": self._verb(self.help),
         }
 
@@ -327,9 +331,7 @@ class InvestorConsole:
             ("quality(1)", self.quality),
             ("inference(1)", self.inference),
             ("trace('…', 'http://…')", self.trace),
-            *self._share_verbs.usages(),
-            *self._offering_verbs.usages(),
-            *self._loan_verbs.usages(),
+            *(usage for one in self._groups for usage in one.usages()),
             ("help()", self.help),
         ):
             table.add_row(usage, (function.__doc__ or "").partition("\n")[0])

@@ -1,0 +1,72 @@
+"""The typed wrapper of the ShareMarket, as in `contracts.py`. Only local chains have one so far."""
+
+from __future__ import annotations
+
+from dataclasses import astuple, dataclass
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ZERO_ADDRESS, Contract
+from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.formatting import UNIT
+from rackstream.types import Address, ClusterId
+
+
+@dataclass(frozen=True, slots=True)
+class ShareOffer:
+    """IShareMarket.ShareOffer. Quantities are in 10⁻⁶ shares, the price is that of a whole one."""
+
+    maker: Address
+    taker: Address
+    cluster_id: ClusterId
+    is_sale: bool
+    shares: int
+    min_shares: int
+    price_usd6: int
+    expires_at: int
+    salt: int
+
+    @property
+    def reserved_for(self) -> Address | None:
+        """The only account that may take it; None for anyone."""
+        return None if self.taker == ZERO_ADDRESS else self.taker
+
+    def seller_and_buyer(self, taker: Address) -> tuple[Address, Address]:
+        return (self.maker, taker) if self.is_sale else (taker, self.maker)
+
+    def quote_usd6(self, shares: int) -> int:
+        """The price of `shares`, rounded in the maker's favour."""
+        scaled = shares * self.price_usd6
+        return -(-scaled // UNIT) if self.is_sale else scaled // UNIT
+
+    def shares_for(self, usd6: int) -> int:
+        """The most shares whose quote is at most `usd6`."""
+        return (usd6 * UNIT + (0 if self.is_sale else UNIT - 1)) // self.price_usd6
+
+
+class ShareMarket(Contract):
+    """contracts/market/interfaces/IShareMarket.sol."""
+
+    ABI = "ShareMarket"
+
+    def encode_post(self, offer: ShareOffer) -> bytes:
+        """Calldata of `post`."""
+        return self.encode("post", astuple(offer))
+
+    def encode_take(self, offer: ShareOffer, shares: int) -> bytes:
+        """Calldata of `take`."""
+        return self.encode("take", astuple(offer), shares)
+
+    def encode_cancel(self, offer: ShareOffer) -> bytes:
+        """Calldata of `cancel`."""
+        return self.encode("cancel", astuple(offer))
+
+
+def share_market_record(deployment: Deployment) -> ContractRecord | None:
+    """The record of the deployment's ShareMarket; None if it has none."""
+    return deployment.previews.get(ShareMarket.ABI) or deployment.contracts.get(ShareMarket.ABI)
+
+
+def share_market_in(client: ChainClient, deployment: Deployment) -> ShareMarket | None:
+    """The deployment's ShareMarket; None if it has none."""
+    record = share_market_record(deployment)
+    return None if record is None else ShareMarket(client, record.address)

@@ -1,0 +1,88 @@
+"""Trades and their refusals in words. The terminal and the page show the same sentences."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.share_market import ShareOffer
+from rackstream.errors import Conflict, ContractReverted
+from rackstream.formatting import UNIT, price, shares, utc
+from rackstream.market.share_offers import short_id
+from rackstream.types import Address
+
+RETIRED: Final = "The cluster is retired: its shares are no longer traded."
+OWN_OFFER: Final = "You cannot trade with yourself."
+NOT_OPEN: Final = "This offer was taken or cancelled."
+EXPIRED: Final = "This offer has expired."
+BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller."
+PAUSED: Final = "The stablecoin’s issuer has paused all payments."
+
+_REVERTS: Final = {
+    "ShareMarket_Retired": RETIRED,
+    "ShareMarket_OwnOffer": OWN_OFFER,
+    "OfferBook_NotOpen": NOT_OPEN,
+    "OfferBook_Expired": EXPIRED,
+    "OfferBook_NotEnoughLeft": "Somebody else took some of these shares first.",
+    "OfferBook_NotTheMaker": "Only its maker can cancel an offer.",
+    "OfferBook_AlreadyPosted": "This offer was already posted.",
+}
+
+
+class TradeRefused(Conflict):
+    """The trade would fail now. If other quantities would pass, `limit` has the nearest ones."""
+
+    code = "trade-refused"
+
+
+def share_count(units: int) -> str:
+    return "1 share" if units == UNIT else f"{shares(units)} shares"
+
+
+def describe_offer(offer: ShareOffer) -> str:
+    """For its maker."""
+    text = (
+        f"You offer to {'sell' if offer.is_sale else 'buy'} {_lot(offer, offer.shares)}, until"
+        f" {utc(offer.expires_at)}."
+    )
+    if offer.min_shares:
+        text += f" The smallest trade is {share_count(offer.min_shares)}."
+    if offer.reserved_for:
+        text += f" Only {offer.taker} can take it."
+    return text
+
+
+def describe_take(offer: ShareOffer, units: int) -> str:
+    """For its taker."""
+    return f"You {'buy' if offer.is_sale else 'sell'} {_lot(offer, units)}."
+
+
+def _lot(offer: ShareOffer, units: int) -> str:
+    return (
+        f"{share_count(units)} of cluster {offer.cluster_id} at {price(offer.price_usd6)} each,"
+        f" {price(offer.quote_usd6(units))} in all"
+    )
+
+
+def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
+    """What a transaction of `account` with these events of the ShareMarket did."""
+    for event in events:
+        fields = event.fields
+        if event.name == "Traded":
+            verb = "bought" if fields["buyer"] == account else "sold"
+            return f"You {verb} {share_count(fields['shares'])} for {price(fields['amountUsd6'])}."
+        verb = "posted" if event.name == "OfferPosted" else "cancelled"
+        return f"Offer {short_id(fields['offerId'])} is {verb}."
+    return "The network has confirmed it."
+
+
+def describe_revert(refusal: ContractReverted) -> str:
+    return _REVERTS.get(refusal.name, f"The transaction {refusal.message}.")
+
+
+def describe_rule(why_not: str) -> str:
+    """An answer of `HolderDesk.whyNot`, which speaks of transfers, in the words of a trade."""
+    text = why_not.replace("sender", "seller").replace("receiver", "buyer")
+    return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)

@@ -1,0 +1,1 @@
+"""Trades of shares, signed with the accounts of ape."""

@@ -1,0 +1,131 @@
+"""A recorded deployment with both markets and a live cluster, and its commands."""
+
+from __future__ import annotations
+
+import io
+import shlex
+from contextlib import redirect_stdout
+from dataclasses import astuple, dataclass, replace
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import click
+import pytest
+from ape import accounts, chain
+from ape.api import AccountAPI
+from ape.contracts import ContractInstance
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.share_market import ShareOffer
+from rackstream.operations.deployment.previews import preview_of
+from rackstream.operations.deployment.record import Record
+from rackstream.operations.deployment.rollout import roll_out
+from rackstream.operations.deployment.system import deploy_share
+from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
+from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to_epoch
+from tests.support.web import HOSTILE_NAME
+
+PRICE = 30_400_000
+FUNDS = 50_000 * USD
+
+
+@dataclass(frozen=True)
+class Marketplace:
+    """Cluster 1 has eight GPUs; an investor holds 100 to 1,200 of its shares. Ada has 1,000, Ben
+    none, Cy 900. Ben, Cy and Mira have FUNDS; Mira is no investor.
+    """
+
+    folder: Path
+    record: Record
+    scenario: Scenario
+    share: ContractInstance
+    market: ContractInstance
+    leases: ContractInstance
+    group: ReporterGroup
+    ada: AccountAPI
+    ben: AccountAPI
+    cy: AccountAPI
+    mira: AccountAPI
+
+    @property
+    def coin(self) -> ContractInstance:
+        return self.scenario.system.stablecoin
+
+    def run(self, line: str, account: AccountAPI | None = None) -> str:
+        """What a command prints, in one line. `account` signs without being asked."""
+        name, *arguments = shlex.split(line)
+        if account is not None:
+            number = [one.address for one in accounts.test_accounts].index(account.address)
+            arguments += ["--account", f"TEST::{number}", "--yes"]
+        command = import_module(f"rackstream.operations.commands.{name}").cli
+        # Without --network: ape is connected already.
+        options = [one for one in command.params if one.name != "network"]
+        with redirect_stdout(io.StringIO()) as output:
+            click.Command(name, params=options, callback=command.callback).main(
+                [*arguments, "--deployments", str(self.folder)], standalone_mode=False
+            )
+        return " ".join(output.getvalue().replace("│", " ").split())
+
+    def post(self, maker: AccountAPI, **changes: Any) -> tuple[str, tuple[Any, ...]]:
+        """Offer 400 shares at PRICE, without the planner; returns the id and the offer."""
+        expires_at = int(chain.pending_timestamp) + 86_400
+        usual = ShareOffer(
+            maker.address, ZERO_ADDRESS, 1, True, 400 * SHARE, 0, PRICE, expires_at, 0
+        )
+        offer = astuple(replace(usual, **changes))
+        self.approve_all(maker)
+        self.market.post(offer, sender=maker)
+        return bytes(self.market.idOf(offer)).hex(), offer
+
+    def approve_all(self, account: AccountAPI) -> None:
+        for token in (self.share, self.coin):
+            token.approve(self.market, 2**200, sender=account)
+
+    def rent(self, lessee: AccountAPI, gpus: int, hours: int, price_usd6: int) -> int:
+        """Rent from the next hour on, out of a new offer of eight GPUs; returns the lease's id."""
+        operator, first = self.scenario.operator, current_epoch() + 1
+        lease_id, expires_at = self.leases.leaseCount() + 1, int(chain.pending_timestamp) + 10**6
+        terms = (8, price_usd6, first, first + 720, 1, 1_000, bytes(32), expires_at, lease_id)
+        offer = (operator.address, ZERO_ADDRESS, 1, *terms)
+        self.leases.post(offer, sender=operator)
+        self.coin.approve(self.leases, gpus * hours * price_usd6, sender=lessee)
+        self.leases.rent(offer, gpus, first, first + hours, sender=lessee)
+        return int(lease_id)
+
+    def settle(self, lease_id: int, hours: int, missing_gpu_seconds: int) -> None:
+        """Let a lease's next hours pass, and settle them."""
+        first = self.leases.lease(lease_id).settledUntilEpoch
+        travel_to_epoch(first + hours)
+        statement = (lease_id, first, first + hours, missing_gpu_seconds)
+        signed = self.group.quorum[0].unsafe_sign_hash(self.leases.statementDigest(statement))
+        self.leases.settle(statement, bytes(signed.signature), sender=self.scenario.deployer)
+
+
+def open_marketplace(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
+    """At the start of the cluster's first hour. `scenario` only provides the accounts."""
+    fixture = request.getfixturevalue
+    ada, ben, cy, mira = map(fixture, ("holder", "newcomer", "other_holder", "customer"))
+    folder = fixture("tmp_path_factory").mktemp("marketplace")
+    list(roll_out(scenario.deployer, fixture("role_holders"), None, folder))
+    record = Record(folder)
+    system = record.system()
+    scenario = replace(scenario, system=system)
+    scenario.register_cluster()
+    share = deploy_share(system, 1, HOSTILE_NAME, "RACK1", scenario.deployer)
+    system.registry.registerShare(1, share, sender=scenario.registrar)
+    system.registry.openFunding(1, sender=scenario.registrar)
+    limits = (100 * SHARE, 1_200 * SHARE, 0, [0, 0, 0], False)
+    system.identity.scheduleLimits(share, limits, sender=scenario.issuer)
+    scenario.issue(share, [ada, cy], [1_000 * SHARE, 900 * SHARE])
+    scenario.attest(ben)
+    for account in (ben, cy, mira, scenario.operator):
+        scenario.give_usd(account, FUNDS)
+    let_name_reporters(system, fixture("oracle_admin"), fixture("admin"))
+    keys = tuple(reporter_keys(1))
+    system.oracle.setReporters([keys[0].address], sender=fixture("oracle_admin"))
+    system.registry.goLive(1, sender=scenario.issuer)
+    travel_to_epoch(system.registry.epochRange(1).firstEpoch)
+    markets = preview_of(record, "ShareMarket"), preview_of(record, "Leases")
+    group = ReporterGroup(system.oracle, keys, scenario.deployer)
+    return Marketplace(folder, record, scenario, share, *markets, group, ada, ben, cy, mira)
