@@ -1,0 +1,145 @@
+"""The price of a GPU-hour: the median of new leases, weighted by their GPU-hours.
+
+1. Take the `Rented` events of the last 30 days. Model and region are in their `OfferPosted`.
+2. A lease weighs its GPUs times its hours, without the hours that an `Ended` cut off.
+3. Leave it out if its lessee or its holder posted the offer, or is in a `RelationDeclared` of the
+   cluster.
+4. With at least 5 leases by 3 lessees, the index is the lowest price at or below which half of the
+   GPU-hours were rented.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from itertools import accumulate
+from typing import Final
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import RelatedParties
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import Block
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.financing.followed_events import FollowedEvents
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.market.lease_book import LeaseBook
+from rackstream.types import Address, ClusterId
+
+WINDOW_DAYS: Final = 30
+MIN_LEASES: Final = 5
+MIN_LESSEES: Final = 3
+
+METHOD: Final = (
+    f"The median of the leases rented in the last {WINDOW_DAYS} days, by GPU-hours, without related"
+    f" parties. It needs {MIN_LEASES} leases by {MIN_LESSEES} lessees."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class IndexedLease:
+    """A new lease as the index sees it. `block` has its `Rented` event."""
+
+    lease_id: int
+    block: int
+    gpu_model: str
+    region: str
+    lessee: Address
+    gpu_hours: int
+    price_usd6: int
+    is_related: bool
+
+
+@dataclass(frozen=True, slots=True)
+class GpuPrice:
+    """A model's index in one region, or in all if that is None. `leases` are cheapest first."""
+
+    gpu_model: str
+    region: str | None
+    leases: tuple[IndexedLease, ...]
+
+    @property
+    def counted(self) -> list[IndexedLease]:
+        return [one for one in self.leases if one.gpu_hours and not one.is_related]
+
+    @property
+    def lessees(self) -> int:
+        return len({one.lessee for one in self.counted})
+
+    @property
+    def gpu_hours(self) -> int:
+        return sum(one.gpu_hours for one in self.counted)
+
+    @property
+    def median_usd6(self) -> int | None:
+        """None if there are too few leases or lessees."""
+        counted, total = self.counted, self.gpu_hours
+        if len(counted) < MIN_LEASES or self.lessees < MIN_LESSEES:
+            return None
+        sums = zip(counted, accumulate(one.gpu_hours for one in counted), strict=True)
+        return next(one.price_usd6 for one, so_far in sums if 2 * so_far >= total)
+
+
+def gpu_prices(
+    leases: Sequence[IndexedLease], model: str | None = None, region: str | None = None
+) -> list[GpuPrice]:
+    """The index of `model`, or of each one. Letter case is ignored; models are never mixed."""
+    by_model: dict[str, list[IndexedLease]] = {model.casefold(): []} if model else {}
+    for one in sorted(leases, key=lambda one: (one.price_usd6, one.lease_id)):
+        if _matches(one.gpu_model, model) and _matches(one.region, region):
+            by_model.setdefault(one.gpu_model.casefold(), []).append(one)
+    return [
+        GpuPrice(found[0].gpu_model if found else str(model), region or None, tuple(found))
+        for _, found in sorted(by_model.items())
+    ]
+
+
+def _matches(text: str, wanted: str | None) -> bool:
+    return not wanted or text.casefold() == wanted.casefold()
+
+
+class NewLeaseReader:
+    """Finds the inputs of the index."""
+
+    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+        self._client = client
+        self._relations: FollowedEvents | None = None
+        if record := deployment.contracts.get(RelatedParties.ABI):
+            contract = RelatedParties(client, record.address)
+            self._relations = FollowedEvents(contract, ["RelationDeclared"], record.block)
+
+    async def read(self, book: LeaseBook, block: Block) -> list[IndexedLease]:
+        """The leases that were rented in the window before `block`, whose book this is."""
+        leases = await self._rented_after(book, block.time - WINDOW_DAYS * SECONDS_A_DAY)
+        declared = await self._relations.until(block.number) if leases and self._relations else []
+        related = {(one.fields["clusterId"], one.fields["account"]) for one in declared}
+        return [_indexed(one, book, related) for one in leases]
+
+    async def _rented_after(self, book: LeaseBook, second: int) -> list[GpuLease]:
+        leases = list(book.leases.values())
+        low, high = 0, len(leases)
+        while low < high:
+            middle = (low + high) // 2
+            if (await self._client.block(leases[middle].rented_block)).time > second:
+                high = middle
+            else:
+                low = middle + 1
+        return leases[low:]
+
+
+def _indexed(
+    lease: GpuLease, book: LeaseBook, related: Collection[tuple[ClusterId, Address]]
+) -> IndexedLease:
+    posted = book.offers[lease.offer_id]
+    return IndexedLease(
+        lease.lease_id,
+        lease.rented_block,
+        posted.gpu_model,
+        posted.region,
+        lease.lessee,
+        lease.gpus * (lease.until_epoch - lease.from_epoch),
+        lease.price_usd6_per_gpu_hour,
+        any(
+            one == posted.offer.maker or (lease.cluster_id, one) in related
+            for one in (lease.lessee, lease.holder)
+        ),
+    )

@@ -1,0 +1,44 @@
+"""The index is the median of all GPU-hours, written out one by one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+from statistics import median_low
+
+from rackstream.market.price_index import IndexedLease, gpu_prices
+
+
+def test_median__random_leases__is_that_of_the_unrelated_gpu_hours() -> None:
+    random, published = Random(1), 0
+    for _ in range(500):
+        leases = [
+            IndexedLease(
+                number, number, random.choice(["H100", "h100", "A100"]), random.choice("aab"),
+                random.choice("uuuvwx"), random.randrange(5), random.randrange(1, 30),
+                random.random() < 0.2,
+            )
+            for number in range(random.randrange(40))
+        ]  # fmt: skip
+        counted = [
+            one
+            for one in leases
+            if one.gpu_model != "A100"
+            and one.region == "a"
+            and one.gpu_hours
+            and not one.is_related
+        ]
+        hours = [one.price_usd6 for one in counted for _ in range(one.gpu_hours)]
+        is_enough = len(counted) >= 5 and len({one.lessee for one in counted}) >= 3
+
+        (found,) = gpu_prices(leases, "H100", "A")
+
+        assert found.median_usd6 == (median_low(hours) if is_enough else None)
+        published += is_enough
+    assert 100 < published < 400
+
+
+def test_gpu_prices__without_filters__joins_regions_but_not_models() -> None:
+    lease = IndexedLease(1, 1, "H100", "a", "u", 8, 2, False)
+    found = gpu_prices([lease, replace(lease, region="b"), replace(lease, gpu_model="A100")])
+    assert [(one.gpu_model, one.gpu_hours) for one in found] == [("A100", 8), ("H100", 16)]
