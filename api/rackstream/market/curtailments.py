@@ -1,0 +1,45 @@
+"""Reads the hours in which operators switch GPUs off for the grid."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.financing.followed_events import FollowedEvents
+
+
+@dataclass(frozen=True, slots=True)
+class Curtailment:
+    """An operator's notice that `gpus` are off in these hours."""
+
+    epochs: range
+    gpus: int
+
+    def overlaps(self, epochs: range) -> bool:
+        return max(self.epochs.start, epochs.start) < min(self.epochs.stop, epochs.stop)
+
+
+class CurtailmentReader:
+    """Follows the announcements of the Leases contract. Without one, there are none."""
+
+    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+        self._events: FollowedEvents | None = None
+        if record := leases_record(deployment):
+            contract = Leases(client, record.address)
+            self._events = FollowedEvents(contract, ["CurtailmentAnnounced"], record.block)
+
+    async def read(self, cluster_id: int, block: int) -> list[Curtailment]:
+        """A cluster's announcements that were neither replaced nor withdrawn, earliest first."""
+        events = await self._events.until(block) if self._events else []
+        newest = {
+            one.fields["fromEpoch"]: one.fields
+            for one in events
+            if one.fields["clusterId"] == cluster_id
+        }
+        return [
+            Curtailment(range(first, fields["untilEpoch"]), fields["gpus"])
+            for first, fields in sorted(newest.items())
+            if fields["gpus"]
+        ]

@@ -1,0 +1,1 @@
+"""Electricity at hourly prices, and GPUs that stop when the grid asks."""

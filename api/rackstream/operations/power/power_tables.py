@@ -1,0 +1,51 @@
+"""Power bills and curtailments as tables."""
+
+from __future__ import annotations
+
+from fractions import Fraction
+from itertools import groupby
+
+from rich.table import Table
+
+from rackstream.formatting import dollars, exact_dollars, price, utc
+from rackstream.operations.console.tables import numbers, table_of
+from rackstream.operations.deployment.record import Record
+from rackstream.operations.power.curtailing import read_curtailments
+from rackstream.operations.power.power_bill import GRID_PAYMENT, PowerBill, payments_for, period_of
+from rackstream.types import EPOCH_SECONDS
+
+
+def kilowatt_hours(kwh: Fraction) -> str:
+    whole, part = divmod(int(kwh * 1_000), 1_000)
+    return f"{whole:,}.{part:03d}"
+
+
+def bill_table(cluster_id: int, bill: PowerBill, *, is_hourly: bool) -> Table:
+    """A row for each UTC day, or each hour."""
+    table = table_of(f"Power of cluster {cluster_id} {period_of(bill.epochs)}", "from")
+    numbers(table, "kWh", "a kWh", "supplier", "tariff", "owed back")
+    for _, hours in groupby(bill.hours, lambda one: one.epoch // (1 if is_hourly else 24)):
+        part = PowerBill(tuple(hours))
+        table.add_row(utc(part.epochs.start * EPOCH_SECONDS), *_cells(part))
+    table.add_section()
+    table.add_row("total", *_cells(bill))
+    return table
+
+
+def _cells(bill: PowerBill) -> list[str]:
+    mean = round(bill.cost_down_usd6 / bill.kwh / 100) * 100 if bill.kwh else None
+    return [
+        kilowatt_hours(bill.kwh),
+        "–" if mean is None else dollars(mean, decimals=4),
+        *map(exact_dollars, (bill.cost_down_usd6, bill.charged_up_usd6, bill.rebate_usd6)),
+    ]
+
+
+def curtailment_table(record: Record, cluster_id: int) -> Table:
+    """A cluster's curtailments, with what the operator has passed on from the grid."""
+    table = table_of(f"Curtailments of cluster {cluster_id}", "hours")
+    numbers(table, "GPUs", "grid paid")
+    for one in read_curtailments(record, cluster_id):
+        paid = sum(usd6 for _, usd6 in payments_for(record, cluster_id, GRID_PAYMENT, one.epochs))
+        table.add_row(period_of(one.epochs), f"{one.gpus:,}", price(paid) if paid else "–")
+    return table
