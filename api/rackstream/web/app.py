@@ -15,6 +15,8 @@ from rackstream.index.chain_index import ChainIndex
 from rackstream.web import finance_pages, receipt_page, wallet_routes
 from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.index_pages import index_pages
+from rackstream.web.market import market_pages, trade_routes
+from rackstream.web.market.market_desk import MarketDesk
 from rackstream.web.operator_page import DueCallReader
 from rackstream.web.pages import create_pages
 from rackstream.web.readings import ChainReader
@@ -71,9 +73,11 @@ def create_app(
     receipt_page.install(app, client, deployment)
     app.router.lifespan_context = lifespan
     app.state.index = index
-    app.include_router(index_pages)
+    for router in (index_pages, market_pages.router, trade_routes.router):
+        app.include_router(router)
     api = create_api(
         reader, streams, finance, cors_origins, None if index is None else index.queries
     )
+    app.state.market = api.state.market = MarketDesk(client, deployment)
     app.add_middleware(ApiPaths, api=api)
     return app

@@ -14,7 +14,7 @@ from rackstream.service.web.application import make_api
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
 from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.readings import ChainReader
-from rackstream.web.rest import finance_routes, history_routes, routes
+from rackstream.web.rest import finance_routes, history_routes, market_routes, routes
 from rackstream.web.rest.event_streams import EventStreams
 
 _DESCRIPTION: Final = """
@@ -34,6 +34,7 @@ Errors are problem documents (RFC 9457) with a stable `code`.
 _TAGS: Final = [
     {"name": "clusters", "description": "Income, GPUs and specification."},
     {"name": "offerings", "description": "Shares that pay for hardware, and loans."},
+    {"name": "market", "description": "Offers of shares, leases of GPUs, and their prices."},
     {"name": "portfolios", "description": "What an address holds, earns and can claim."},
 ]
 
@@ -59,6 +60,7 @@ def create_api(
             routes.clusters,
             history_routes.clusters,
             finance_routes.offerings,
+            market_routes.market,
             routes.portfolios,
             history_routes.portfolios,
         ),

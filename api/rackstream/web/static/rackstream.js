@@ -10,6 +10,8 @@ const remembered = (value) => {
   } catch { return null; }
 };
 root.classList.add('js');
+// Otherwise the first layout uses another font, and the text moves when this one is ready.
+document.fonts.load('1em "Hanken Grotesk"').catch(() => {});
 const chosen = remembered();
 if (chosen) root.dataset.theme = chosen;
 

@@ -1,7 +1,8 @@
 'use strict';
 
 /* Asks the reader's own wallet to sign. The server encodes the transactions and reads what they did: see
-   wallet_actions.py and subscription_actions.py. A page without an owner is for whoever's wallet it is. Wallets are found as EIP-6963 says, and spoken to as EIP-1193 says. */
+   wallet_actions.py, subscription_actions.py and market/trade_routes.py.
+   A page without an owner is for whoever's wallet it is. Wallets are found as EIP-6963 says, and spoken to as EIP-1193 says. */
 {
   const { owner: pageOwner, chain, network } = document.currentScript.dataset;
   const PATIENCE_MS = 15_000, POLL_MS = 400, MAX_POLL_MS = 15_000, SLOW_MS = 180_000;
@@ -11,8 +12,11 @@
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
   const FOR_OTHERS = { claim: 'Claim', refund: 'Refund', 'claim-loan': 'Claim' };
-  /** These are followed as subscriptions. */
-  const SUBSCRIBING = ['subscribe', 'withdraw', 'refund', 'claim-loan'];
+  /** Where the server says what a transaction did, if not at `transaction`. */
+  const FOLLOWED_AT = {
+    subscribe: 'subscription', withdraw: 'subscription', refund: 'subscription', 'claim-loan': 'subscription',
+    'post-offer': 'trade', 'take-offer': 'trade', 'cancel-offer': 'trade',
+  };
 
   /** By the code of a wallet's error. */
   const REASONS = {
@@ -157,9 +161,9 @@
       code.textContent = hash;
       const sentAt = performance.now();
       show(place, 'sent', isApproval
-        ? 'Sent. Once the network has confirmed it, your wallet asks you to sign the subscription.'
+        ? 'Sent. Once the network has confirmed it, your wallet asks you to sign once more.'
         : 'Sent. It is done as soon as the network confirms it. You can close this page.', ['Transaction ', code]);
-      const path = SUBSCRIBING.includes(job.kind) ? 'subscription' : 'transaction';
+      const path = FOLLOWED_AT[job.kind] ?? 'transaction';
       for (let wait = POLL_MS; ; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
         await pause(wait);
         const outcome = await ask(owner, `${path}/${hash}?clusters=${job.clusters}`).catch(() => ({}));

@@ -1,0 +1,107 @@
+"""Investors trade shares in the browser, with their own wallets."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.async_api import expect
+
+from tests.browser.conftest import SCREENSHOTS, Market, OpenPage
+from tests.browser.test_pages import LOOKS, faults
+from tests.support.browser_wallet import BrowserWallet
+from tests.support.marketplace import Marketplace, open_marketplace
+from tests.support.scenario import SHARE, USD, Scenario, current_epoch
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.fixture(scope="module")
+def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
+    return open_marketplace(request, scenario)
+
+
+@pytest.fixture(scope="module")
+def market(place: Marketplace) -> Market:
+    return Market(place.scenario, (place.share,) * 2, place.record.deployment)
+
+
+async def test_trade__post_buy_sell_and_cancel__each_by_wallet(
+    open_page: OpenPage, place: Marketplace, wallet: BrowserWallet
+) -> None:
+    place.post(place.cy, is_sale=False, shares=50 * SHARE, price_usd6=29 * USD)
+    page = await open_page("/cluster/1/market")
+    await page.select_option("#post [name=side]", "sell")
+    await page.fill("#post [name=shares]", "400")
+    await page.fill("#post [name=price]", "30.40")
+    await page.click("#post button")
+    await expect(page.locator("#post .note")).to_contain_text("is posted")
+    assert [one["to"] for one in wallet.sent()] == [place.share.address, place.market.address]
+
+    wallet.accounts = [place.ben.address]
+    await page.get_by_label("$30.40").check()
+    await page.fill("#buy-shares", "80")
+    await page.click("#buy button")
+    await expect(page.locator("#buy .note")).to_have_text(
+        "The buyer would hold 80 shares, less than the least holding of 100. 100 shares would pass."
+    )
+    assert len(wallet.sent()) == 2
+    await page.fill("#buy-shares", "250")
+    await page.click("#buy button")
+    await expect(page.locator("#buy .note")).to_have_text("You bought 250 shares for $7,600.00.")
+    await expect(page.locator("#trades")).to_contain_text("$7,600.00")
+
+    await page.get_by_label("$29.00").check()
+    await page.fill("#sell-shares", "50")
+    await page.click("#sell button")
+    # The result stays when the last offer is gone.
+    await expect(page.locator("#sell")).to_contain_text("Nobody offers to buy")
+    await expect(page.locator("#sell .note")).to_have_text("You sold 50 shares for $1,450.00.")
+    assert place.share.balanceOf(place.ben) == 200 * SHARE
+    assert place.coin.balanceOf(place.ada) == 7_600 * USD
+    await page.screenshot(path=SCREENSHOTS / "traded-light.png", full_page=True)
+
+    wallet.accounts = [place.ada.address]
+    await page.click("#buy td a")
+    await page.wait_for_url("**/portfolio/*/market")
+    await page.get_by_label("Sell at $30.40").check()
+    await page.click("#offers button")
+    await expect(page.locator("#offers .note")).to_contain_text("is cancelled")
+    await expect(page.locator("#offers")).to_contain_text("There are none.")
+
+
+async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(
+    open_page: OpenPage, place: Marketplace
+) -> None:
+    _, offer = place.post(place.cy)
+    page = await open_page("/cluster/1/market")
+    await page.get_by_label("$30.40").check()
+    place.market.cancel(offer, sender=place.cy)
+    place.post(place.cy, price_usd6=90 * USD)
+    await page.evaluate("renewFigures()")
+    await expect(page.get_by_label("$90.00")).not_to_be_checked()
+
+
+async def test_market_pages__in_each_look__are_accessible_and_fit(
+    open_page: OpenPage, place: Marketplace
+) -> None:
+    ben, operator, now = place.ben, place.scenario.operator, current_epoch()
+    place.rent(ben, 4, 720, 2_200_000)
+    place.leases.place(1, [b"\x01" * 32], b"<img src=//x.test>" * 14, sender=operator)
+    place.leases.announceCurtailment(1, now + 60, now + 62, 4, sender=operator)
+    place.settle(1, 24, 0)
+    place.settle(1, 24, 4 * 42_600)
+    _, offer = place.post(place.ada, min_shares=100 * SHARE)
+    place.post(place.cy, shares=1_000 * SHARE, price_usd6=31 * USD, taker=ben.address)
+    place.post(ben, is_sale=False, price_usd6=29 * USD)
+    place.market.take(offer, 250 * SHARE, sender=ben)
+    for look, options in LOOKS.items():
+        page = await open_page("/portfolio", **options)
+        for name, path in (
+            ("market", "/market"),
+            ("cluster-market", "/cluster/1/market"),
+            ("account-market", f"/portfolio/{ben.address}/market"),
+            ("lease", "/lease/1"),
+        ):
+            await page.goto(path)
+            await page.screenshot(path=SCREENSHOTS / f"{name}-{look}.png", full_page=True)
+            assert await faults(page) == []
+            assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")

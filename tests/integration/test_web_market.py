@@ -1,0 +1,163 @@
+"""Pages and API show offers, leases and prices as the contracts have them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from typing import Any
+
+import httpx
+import pytest
+from ape import chain, networks
+
+from rackstream.chain.batches import BatchingClient
+from rackstream.chain.deployments import Deployment
+from rackstream.clock import ManualClock
+from rackstream.web.app import create_app
+from rackstream.web.rest.documented import EXAMPLES
+from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
+from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to
+from tests.support.web import HOSTILE_NAME, shape_of
+
+
+@pytest.fixture(scope="module")
+def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
+    return open_marketplace(request, scenario)
+
+
+@asynccontextmanager
+async def _serving(deployment: Deployment) -> AsyncIterator[httpx.AsyncClient]:
+    client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
+    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0)
+    async with httpx.AsyncClient(
+        transport=httpx.ASGITransport(app), base_url="http://pages"
+    ) as one:
+        yield one
+    await client.close()
+
+
+@pytest.fixture
+async def server(place: Marketplace) -> AsyncIterator[httpx.AsyncClient]:
+    async with _serving(place.record.deployment) as one:
+        yield one
+
+
+async def _documented(server: httpx.AsyncClient, path: str, address: str = "", **query: Any) -> Any:
+    """An answer that has the shape of its example."""
+    found = (await server.get(path.format(id=1, address=address), params=query)).json()
+    assert shape_of(found) == shape_of(EXAMPLES[path])
+    return found
+
+
+async def test_offers__of_several_makers__best_first_and_enough_to_take_them(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    uncovered, _ = place.post(place.ben, price_usd6=1)
+    dear, _ = place.post(place.cy, price_usd6=31 * USD)
+    cheap, _ = place.post(place.ada)
+    not_admitted, _ = place.post(place.mira, is_sale=False, price_usd6=99 * USD)
+    bid, _ = place.post(place.ben, is_sale=False, price_usd6=29 * USD)
+
+    first = await _documented(server, "/v1/clusters/{id}/offers", limit=1)
+    rest = (await server.get(f"/v1/clusters/1/offers?after={first['next']}")).json()
+    order = [one["offerId"][2:] for one in first["offers"] + rest["offers"]]
+    assert (order, rest["next"]) == ([cheap, dear, uncovered, bid, not_admitted], None)
+    page = (await server.get("/market")).text
+    assert ("$30.40" in page, "$29.00" in page, HOSTILE_NAME in page) == (True, True, False)
+
+    _, maker, taker, cluster, is_sale, *numbers, _, _ = first["offers"][0].values()
+    for shares in (100, 250):
+        offer = (maker, taker, cluster, is_sale, *map(int, numbers))
+        place.market.take(offer, shares * SHARE, sender=place.ben)
+    newest = await _documented(server, "/v1/clusters/{id}/trades", limit=1)
+    older = (await server.get(f"/v1/clusters/1/trades?before={newest['next']}")).json()
+    paid = [int(one["amountUsd6"]) for one in newest["trades"] + older["trades"]]
+    assert (paid, older["next"]) == ([7_600 * USD, 3_040 * USD], None)
+    travel_to(int(chain.pending_timestamp) + 86_400)
+    assert (await server.get("/v1/clusters/1/offers")).json()["total"] == 0
+
+
+async def test_trade__taken_by_another_while_signing__says_so(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    offer_id, offer = place.post(place.ada)
+    for account in (place.ben, place.cy):
+        place.approve_all(account)
+    own = f"/portfolio/{place.ben.address}"
+    mistyped = await server.get(f"{own}/take-offer?offer={offer_id}&shares=1,5")
+    assert "the comma is ambiguous" in mistyped.json()["detail"]
+    step = (await server.get(f"{own}/take-offer?offer={offer_id}&shares=400")).json()
+
+    place.market.take(offer, SHARE, sender=place.cy)
+    late = {"from": place.ben.address, "to": step["to"], "data": step["data"], "gas": hex(10**6)}
+    tx_hash = chain.provider.make_request("eth_sendTransaction", [late])
+    chain.provider.web3.eth.wait_for_transaction_receipt(tx_hash)
+
+    outcome = (await server.get(f"{own}/trade/{tx_hash}")).json()
+    assert (outcome["hasSucceeded"], "Somebody else took" in outcome["text"]) == (False, True)
+
+
+async def test_lease__outage_and_early_end__adds_up_with_the_balances(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    mira, now, scenario = place.mira, current_epoch(), place.scenario
+    place.rent(mira, 8, 720, 2_200_000)
+    for first in (now + 5, now + 800):
+        place.leases.announceCurtailment(1, first, first + 2, 4, sender=scenario.operator)
+    place.settle(1, 24, 8 * 42_600)
+    place.leases.end(1, sender=mira)
+
+    found = await _documented(server, "/v1/leases/{id}")
+    held = await _documented(server, "/v1/portfolio/{address}/leases", mira.address)
+
+    assert held["leases"][0].items() <= found.items()
+    assert (found["settlements"][0]["refundUsd6"], len(found["curtailments"])) == ("208266666", 1)
+    kept = int(found["paidUsd6"]) - int(found["refundedUsd6"])
+    assert kept == FUNDS - place.coin.balanceOf(mira)
+    assert kept == int(found["heldUsd6"]) + int(found["earnedUsd6"])
+    place.coin.blacklist(mira, sender=scenario.deployer)
+    place.settle(1, 1, 3_600)
+    page = (await server.get("/lease/1")).text
+    assert "$208.266666" in page
+    assert "$2.20 of refunds could not be paid yet" in page
+
+
+async def test_index__related_ended_and_old_leases__do_not_count(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    async def index() -> tuple[str | None, int]:
+        (found,) = (await server.get("/v1/index?model=h100-sxm5-80gb")).json()["prices"]
+        assert (found["status"] == "too-few") == (found["medianUsd6"] is None)
+        return found["medianUsd6"], found["leases"]
+
+    assert await index() == (None, 0)
+    place.rent(place.mira, 2, 300, 2_200_000)
+    first_at = chain.blocks.head.timestamp
+    travel_to(first_at + 60)
+    for lessee, cents in ((place.ben, 210), (place.ben, 240), (place.cy, 250), (place.cy, 260)):
+        place.rent(lessee, 1, 100, cents * 10_000)
+    await _documented(server, "/v1/index", region="eu-north-1")
+    place.rent(place.scenario.operator, 8, 720, 1)
+    place.leases.end(place.rent(place.ben, 8, 720, 1), sender=place.ben)
+    assert await index() == ("2200000", 5)
+    said = await asyncio.to_thread(place.run, "index --leases")
+    assert "H100-SXM5-80GB all $2.20 5 3 1,000" in said
+    assert "related: left out" in said
+
+    related = place.scenario.system.related
+    related.declare(1, place.cy, current_epoch(), bytes(32), sender=place.cy)
+    assert await index() == (None, 3)
+    travel_to(first_at + 30 * 86_400)
+    assert await index() == (None, 2)
+
+
+async def test_market__deployment_without_one__is_empty(place: Marketplace) -> None:
+    async with _serving(replace(place.record.deployment, previews={})) as server:
+        assert "/market" not in (await server.get("/cluster/1")).text
+        assert "has no market" in (await server.get("/cluster/1/market")).text
+        assert (await server.get("/v1/index")).json()["prices"] == []
+        cancel = f"/portfolio/{place.ada.address}/cancel-offer"
+        for path in ("/lease/1", "/lease/x", "/v1/leases/1", "/cluster/2/market", cancel):
+            assert (await server.get(path)).status_code == 404
