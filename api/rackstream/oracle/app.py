@@ -7,6 +7,7 @@ from typing import Final
 
 from fastapi import FastAPI
 
+from rackstream.oracle.http.lease_routes import leases
 from rackstream.oracle.http.peer_routes import peers
 from rackstream.oracle.http.routes import BATCH_DEFINITIONS, agents, clusters, operations
 from rackstream.oracle.reporter import Reporter
@@ -28,6 +29,7 @@ the request has none.
 
 _TAGS: Final[list[Mapping[str, str]]] = [
     {"name": "clusters", "description": "Measurements, reports and their proofs."},
+    {"name": "leases", "description": "Statements that settle leases of GPUs."},
     {"name": "agents", "description": "Used by the agents on the GPU nodes."},
     {"name": "peers", "description": "Used by the other reporters."},
     {"name": "operations", "description": "Health and metrics."},
@@ -46,7 +48,7 @@ def create_app(reporter: Reporter, on_failure: Callable[[BaseException], None]) 
         summary="Accepts signed GPU samples; serves agreed figures and their proofs.",
         description=_DESCRIPTION,
         tags=_TAGS,
-        routers=(clusters, agents, peers, operations),
+        routers=(clusters, leases, agents, peers, operations),
         definitions=BATCH_DEFINITIONS,
     )
     app.state.reporter = reporter

@@ -25,6 +25,7 @@ from rackstream.errors import (
     StoreUnavailable,
     Unavailable,
 )
+from rackstream.market.lease_reader import LeaseReader
 from rackstream.oracle.monitoring.gauges import Gauges
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS, Health
 from rackstream.oracle.monitoring.metrics import Metrics
@@ -33,6 +34,7 @@ from rackstream.oracle.onchain.finalizer import Finalizer
 from rackstream.oracle.onchain.planned_gas import planned_day
 from rackstream.oracle.onchain.transmitter import Transmitter
 from rackstream.oracle.peers.client import among, connect
+from rackstream.oracle.queries.lease_statements import LeaseStatements
 from rackstream.oracle.queries.report_indexer import ReportIndexer
 from rackstream.oracle.queries.reports import ReportQueries
 from rackstream.oracle.queries.revenue_audit import RevenueAuditQuery
@@ -243,6 +245,17 @@ class Reporter:
             reports=reports,
             report_domain=report_domain,
         )
+        self.lease_statements = LeaseStatements(
+            watch=watch,
+            reader=LeaseReader(self._client, deployment),
+            reports=reports,
+            queries=self.queries,
+            manifests=self.manifests,
+            ingest=self.ingest,
+            schedule=schedule,
+            signer=signer,
+        )
+        self._report_indexer.on_cleared(self.lease_statements.forget)
         self.revenue_audit = RevenueAuditQuery(self._client, deployment)
         self._gauges = Gauges(
             account=config.transmitter.address,
@@ -290,6 +303,7 @@ class Reporter:
                     "vigil": self.equivocation_detector.run,
                     "rules": self._rules_watch.run,
                     "manifests": self._manifest_exchange.run,
+                    "leases": self.lease_statements.run,
                     "gauges": self._gauges.run,
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
                 },

@@ -311,3 +311,14 @@ class ProposalAnswer(Model):
     signature: str = Field(
         description="The EIP-712 signature of the report, 65 bytes; see IMetricsOracle."
     )
+
+
+class LeaseStatementModel(Model):
+    """The GPU time that a lease lacked, with this reporter's signature."""
+
+    lease_id: int
+    from_epoch: int = Field(description="The lease's first unsettled hour.")
+    until_epoch: int = Field(description="The first hour after the statement.")
+    missing_gpu_seconds: int
+    reporter: Account
+    signature: str = Field(description="65 bytes: r, s, v.")

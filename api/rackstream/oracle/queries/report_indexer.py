@@ -96,6 +96,11 @@ class ReportIndexer:
         self._first_block = first_block
         self._wake = asyncio.Event()
         self._retry_at = 0.0
+        self._on_cleared: list[Callable[[], None]] = []
+
+    def on_cleared(self, listener: Callable[[], None]) -> None:
+        """Call `listener` whenever the index was deleted after a reorganisation."""
+        self._on_cleared.append(listener)
 
     def wake(self) -> None:
         """Run the next iteration now: there is a new block."""
@@ -123,6 +128,8 @@ class ReportIndexer:
         if position is not None and await self._is_replaced(position, snapshot):
             _log.warning("chain reorganised: indexing again", from_block=position.block_number)
             await self._store.clear()
+            for listener in self._on_cleared:
+                listener()
             position = None
         at = self._first_block if position is None else position.block_number + 1
         while at <= target:

@@ -175,6 +175,12 @@ class ReportQueries:
             None if proposal is None or part is None else proposal.report.proof(cluster_id),
         )
 
+    async def part_of(self, counted: CountedEpoch) -> ClusterProposal | None:
+        """The batches behind an epoch on chain; None while this reporter does not know them."""
+        posted = await self._reports.report(counted.root)
+        proposal = None if posted is None else await self._proposal(posted)
+        return None if proposal is None else _part(proposal, counted.cluster_id)
+
     async def sample_proofs(
         self, cluster_id: ClusterId, epoch: Epoch, gpu: str, at_ms: int | None
     ) -> list[SampleProof]:

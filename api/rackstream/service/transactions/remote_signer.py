@@ -15,7 +15,7 @@ import asyncio
 import json
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any, Final
 
@@ -92,9 +92,9 @@ class RemoteSigner:
         """Why the signer cannot be reached, or else why it did not give the last signature."""
         return self._unreachable or self._refusal
 
-    async def sign(self, message: TypedMessage) -> Signature:
+    async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
         """Raises SignerUnavailable, SignerRefused or SignerUntrue."""
-        with self._track_failure(is_signing=True):
+        with self._track_failure(is_signing=True) if affects_health else nullcontext():
             return await self._sign(message)
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:

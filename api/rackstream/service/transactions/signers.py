@@ -27,8 +27,12 @@ class SigningAccount(Protocol):
     @property
     def failure(self) -> Unavailable | None: ...
 
-    async def sign(self, message: TypedMessage) -> Signature:
-        """Sign a typed message. v is 27 or 28, and s is in the lower half."""
+    async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
+        """Sign a typed message. v is 27 or 28, and s is in the lower half.
+
+        The outcome changes `failure` only if it `affects_health`: a signer may refuse messages that
+        strangers ask for, and still sign all that the service needs.
+        """
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
         """Sign exactly this transaction."""
@@ -50,7 +54,7 @@ class LocalSigner:
         self._signer = signer
         self.address = signer.address
 
-    async def sign(self, message: TypedMessage) -> Signature:
+    async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
         """Deterministic: the same message gives the same signature."""
         return self._signer.sign(message.digest)
 

@@ -1,0 +1,49 @@
+"""The endpoint for keepers and lessees."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import APIRouter, Path, Query, Request
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.oracle.http import schemas
+from rackstream.oracle.http.routes import reporter_of
+from rackstream.service.web.openapi import problems
+from rackstream.types import JSON_SAFE_INTEGER, UINT32_MAX
+
+leases = APIRouter(tags=["leases"])
+
+
+@leases.get(
+    "/v1/leases/{id}/statement",
+    summary="The GPU time that a lease lacked, signed",
+    responses=problems(404, 422, 502, 503),
+)
+async def get_lease_statement(
+    request: Request,
+    lease_id: Annotated[
+        int,
+        Path(alias="id", ge=1, le=JSON_SAFE_INTEGER, description="The lease's id.", examples=[1]),
+    ],
+    until: Annotated[
+        int, Query(ge=0, le=UINT32_MAX, description="Only hours before this epoch.")
+    ] = UINT32_MAX,
+) -> schemas.LeaseStatementModel:
+    """Covers the lease's unsettled hours that are final on chain, at most 168. `Leases.settle`
+    takes a statement that a quorum of reporters has signed, and refunds the missing time.
+
+    The signature is EIP-712, in the domain ("Rackstream Leases", "1", chain id, Leases):
+    `Statement(uint256 leaseId,uint32 fromEpoch,uint32 untilEpoch,uint64 missingGpuSeconds)`.
+
+    | status | `code` | cause |
+    |---|---|---|
+    | 404 | `not-found`, `unknown-lease` | the deployment has no leases, or not this one |
+    | 404 | `nothing-to-state` | no such hour, or this reporter lacks the first one's samples |
+    | 503 | `signer-refused` | the remote signer does not sign statements |
+    """
+    reporter = reporter_of(request)
+    statement, signature = await reporter.lease_statements.sign(lease_id, until)
+    return schemas.LeaseStatementModel(
+        **statement._asdict(), reporter=reporter.address, signature=to_hex(signature)
+    )

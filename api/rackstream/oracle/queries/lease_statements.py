@@ -1,0 +1,170 @@
+"""Signs statements of the GPU time that leases lacked, for anybody who asks.
+
+1. A statement begins with the lease's first unsettled hour. It ends before the first hour that is
+   not final, or whose samples this reporter does not have.
+2. An hour is measured from the batches behind its report on chain, for all leases of the cluster at
+   once (`rackstream.domain.leases.delivery`).
+3. `run` does that as hours become final, so that a request only adds up numbers.
+
+Nothing is stored: the same hours always give the same statement, and the contract settles each hour
+once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Mapping
+from itertools import chain
+from typing import Final
+
+import structlog
+
+from rackstream.domain.leases.delivery import available_ms_by_gpu, missing_gpu_seconds_up
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.rules import RULES, RuleSchedule
+from rackstream.errors import ChainError, NotFound, NothingToState, Unavailable
+from rackstream.market.lease_book import LeaseBook
+from rackstream.market.lease_reader import LeaseReader
+from rackstream.oracle.onchain.chain_watch import ChainWatch
+from rackstream.oracle.queries.reports import ReportQueries
+from rackstream.oracle.samples.ingest import Ingest
+from rackstream.oracle.samples.manifests import Manifests
+from rackstream.service.transactions.signers import SigningAccount
+from rackstream.store.posted_reports import ReportStore
+from rackstream.types import ClusterId, Epoch, Signature
+
+_log = structlog.get_logger(__name__)
+
+MAX_STATED_HOURS: Final = 7 * 24
+"""In one statement. Longer periods take several."""
+
+_MEASURE_SECONDS: Final = 10.0
+
+
+class LeaseStatements:
+    """This reporter's statements. `run` is its loop."""
+
+    def __init__(
+        self,
+        *,
+        watch: ChainWatch,
+        reader: LeaseReader,
+        reports: ReportStore,
+        queries: ReportQueries,
+        manifests: Manifests,
+        ingest: Ingest,
+        schedule: RuleSchedule,
+        signer: SigningAccount,
+    ) -> None:
+        self._watch = watch
+        self._reader = reader
+        self._reports = reports
+        self._queries = queries
+        self._manifests = manifests
+        self._ingest = ingest
+        self._schedule = schedule
+        self._signer = signer
+        # For final hours that are not settled: the missing GPU-seconds by lease id.
+        self._measured: dict[tuple[ClusterId, Epoch], Mapping[int, int]] = {}
+        # Requests take turns, so that they cannot crowd out the work on reports.
+        self._reading, self._measuring, self._signing = (asyncio.Lock() for _ in range(3))
+
+    async def sign(self, lease_id: int, until_epoch: int) -> tuple[LeaseStatement, Signature]:
+        """The statement of as many unsettled hours before `until_epoch` as possible.
+
+        Raises NotFound and its subclasses UnknownLease and NothingToState, Unavailable or
+        ChainError.
+        """
+        contract = self._reader.contract
+        if contract is None:
+            raise NotFound("this reporter's deployment record has no Leases", value=lease_id)
+        book, now = await self._book()
+        lease = book.lease(lease_id)
+        first = lease.settled_until_epoch
+        missing = []
+        for epoch in _unsettled_hours(lease, min(until_epoch, now)):
+            by_lease = await self._hour(book, lease.cluster_id, Epoch(epoch))
+            if by_lease is None:
+                break
+            missing.append(by_lease[lease_id])
+        if not missing:
+            raise NothingToState(lease_id, first)
+        statement = LeaseStatement(lease_id, first, Epoch(first + len(missing)), sum(missing))
+        message = statement.message(leases_domain(contract.client.chain_id, contract.address))
+        async with self._signing:
+            return statement, await self._signer.sign(message, affects_health=False)
+
+    def forget(self) -> None:
+        """Measure all hours again, after a reorganisation."""
+        self._measured = {}
+
+    async def run(self) -> None:
+        """Measure hours ahead of requests, until cancelled."""
+        while True:
+            try:
+                await self._measure_ahead()
+            except (Unavailable, ChainError) as error:
+                _log.warning("measuring of leases postponed", reason=error.message)
+            await asyncio.sleep(_MEASURE_SECONDS)
+
+    async def _measure_ahead(self) -> None:
+        book, now = await self._book()
+        wanted: defaultdict[ClusterId, set[int]] = defaultdict(set)
+        for lease in book.unsettled():
+            wanted[lease.cluster_id].update(_unsettled_hours(lease, now))
+        for cluster_id, epoch in list(self._measured):
+            if epoch not in wanted[cluster_id]:
+                del self._measured[cluster_id, epoch]
+        for cluster_id, hours in wanted.items():
+            for hour in sorted(hours):
+                if await self._hour(book, cluster_id, Epoch(hour)) is None:
+                    break
+
+    async def _book(self) -> tuple[LeaseBook, Epoch]:
+        """The newest book and its hour. Leases and placements of earlier hours no longer change."""
+        async with self._reading:
+            block = self._watch.snapshot.block
+            book = await self._watch.once_per_block(
+                "leases", lambda: self._reader.book(block.number)
+            )
+        return book, epoch_at(block.time)
+
+    async def _hour(
+        self, book: LeaseBook, cluster_id: ClusterId, epoch: Epoch
+    ) -> Mapping[int, int] | None:
+        """The missing GPU-seconds by lease id; None if the hour cannot be stated now."""
+        measured, key = self._measured, (cluster_id, epoch)
+        if key not in measured:
+            async with self._measuring:
+                if key not in measured and (found := await self._measure(book, *key)) is not None:
+                    measured[key] = found
+        return measured.get(key)
+
+    async def _measure(
+        self, book: LeaseBook, cluster_id: ClusterId, epoch: Epoch
+    ) -> Mapping[int, int] | None:
+        counted = await self._reports.counted(cluster_id, epoch)
+        if counted is None or not counted.is_final:
+            return None
+        part = await self._queries.part_of(counted)
+        if part is None:
+            return None
+        batches = await self._ingest.load(part.batch_ids)
+        if len(batches) < len(part.batch_ids):
+            return None
+        available_ms = await asyncio.to_thread(
+            available_ms_by_gpu,
+            await self._manifests.at(cluster_id, epoch),
+            epoch,
+            chain.from_iterable(one.samples for one in batches if one.cluster_id == cluster_id),
+            RULES[self._schedule.version_at(epoch)].measure_gpu,
+        )
+        return missing_gpu_seconds_up(book.of_cluster(cluster_id), epoch, available_ms)
+
+
+def _unsettled_hours(lease: GpuLease, until_epoch: int) -> range:
+    first = lease.settled_until_epoch
+    return range(first, min(until_epoch, lease.until_epoch, first + MAX_STATED_HOURS))
