@@ -69,6 +69,8 @@ def _serve(settings: KeeperSettings) -> int:
             interval_seconds=settings.interval_s,
             least_usd6=settings.least_usd6,
             least_coverage_bps=settings.least_coverage_bps,
+            reporter_urls=settings.reporters,
+            lease_hours=settings.lease_hours,
             max_fee_per_gas=settings.max_fee_per_gas,
             day_wei=settings.day_gwei * 10**9,
         )

@@ -40,6 +40,12 @@ groups:
         annotations:
           summary: A cluster's offices have agreed to a call that anybody can make after its notice
           runbook: api/rackstream/keeper/README.md#rackstreamnoticerunning
+      - alert: RackstreamLeaseNotSettled
+        expr: max by (cluster) (rackstream_keeper_lease_unsettled_hours) > 8 * 24
+        labels: {severity: ticket}
+        annotations:
+          summary: A lease has not been settled for eight days, and loses refunds after fourteen
+          runbook: api/rackstream/keeper/README.md#rackstreamleasenotsettled
       - alert: RackstreamKeeperBudgetUsedUp
         expr: >-
           rackstream_keeper_spent_day_wei >= rackstream_keeper_budget_day_wei

@@ -47,7 +47,7 @@ async def get_livez() -> dict[str, bool]:
 async def get_readyz(request: Request) -> Response:
     """200 if database and chain answer and the account can pay; else 503 with the reasons.
 
-    `warnings` are about loans and consents of clusters, and do not keep the keeper from working.
+    `warnings` are about loans, consents and leases, and do not keep the keeper from working.
     """
     keeper: Keeper = request.app.state.keeper
     failures = await keeper.failures()

@@ -1,6 +1,6 @@
 """The keeper's work.
 
-1. Find what is due (`tasks`).
+1. Find what is due (`tasks`, `lease_tasks`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_seconds`.
    Whoever comes first does it, and the others find that it is no longer due.
 3. Send the transaction if the fees of the last 24 hours leave room for it, and keep it going until
@@ -13,20 +13,24 @@ stored before it is sent. Doing a task twice costs gas and moves no money twice.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+import httpx
 import structlog
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.lease_contract import Leases, leases_record
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, NotStarted, RackstreamError, StoreUnavailable, Unavailable
 from rackstream.keeper.finance_watch import FinanceWatch
+from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.keeper.tasks import Task, TaskFinder
@@ -62,6 +66,8 @@ class KeeperConfig:
     interval_seconds: int
     least_usd6: int
     least_coverage_bps: int
+    reporter_urls: tuple[str, ...]
+    lease_hours: int
     max_fee_per_gas: int
     day_wei: int
 
@@ -95,6 +101,19 @@ class Keeper:
             metrics=self.metrics,
             least_coverage_bps=config.least_coverage_bps,
         )
+        self._http = httpx.AsyncClient(limits=httpx.Limits(max_connections=None))
+        self._lease_tasks: LeaseTaskFinder | None = None
+        if (leases := leases_record(deployment)) is not None:
+            self._lease_tasks = LeaseTaskFinder(
+                Leases(client, leases.address),
+                deployment,
+                http=self._http,
+                reporter_urls=config.reporter_urls,
+                account=self.address,
+                metrics=self.metrics,
+                every_hours=config.lease_hours,
+                least_usd6=config.least_usd6,
+            )
         self._sender = Sender(
             account=LocalSigner(config.signer),
             client=client,
@@ -126,8 +145,10 @@ class Keeper:
                 start=self._start,
                 loops={
                     "tasks": self._run,
-                    "search": self._search,
-                    "watch": self._look_after_loans,
+                    # Apart from the tasks: income is distributed even if these are delayed.
+                    "search": lambda: self._repeat(self._finder.search, "the search of events"),
+                    "watch": lambda: self._repeat(self._watch.look, "the look at loans"),
+                    "leases": lambda: self._repeat(self._look_at_leases, "the look at leases"),
                     "nodes": self._check_nodes,
                     "balance": lambda: watch_balance(
                         self._balance, self._config.clock, self.metrics
@@ -137,6 +158,7 @@ class Keeper:
                 lease=self._lease,
             )
         finally:
+            await self._http.aclose()
             await self._client.close()
             await self._database.close()
 
@@ -159,7 +181,7 @@ class Keeper:
     @property
     def warnings(self) -> tuple[str, ...]:
         """What people have to look at. The keeper itself can work."""
-        return self._watch.warnings
+        return self._watch.warnings + (self._lease_tasks.warnings if self._lease_tasks else ())
 
     async def _start(self) -> None:
         deployment = self._config.deployment
@@ -184,27 +206,24 @@ class Keeper:
                 is_sending = False
             await asyncio.sleep(_FOLLOW_SECONDS if is_sending else self._config.look_seconds)
 
-    async def _search(self) -> None:
-        # In a loop of its own: income is distributed even if a node refuses old events.
+    async def _repeat(self, step: Callable[[], Awaitable[None]], what: str) -> None:
         while True:
             try:
-                await self._finder.search()
+                await step()
             except (Unavailable, ChainError) as error:
-                _log.warning("the search of events is delayed", reason=error.message)
+                _log.warning(f"{what} is delayed", reason=error.message)
             await asyncio.sleep(self._config.look_seconds)
 
-    async def _look_after_loans(self) -> None:
-        while True:
-            try:
-                await self._watch.look()
-            except (Unavailable, ChainError) as error:
-                _log.warning("the look at loans is delayed", reason=error.message)
-            await asyncio.sleep(self._config.look_seconds)
+    async def _look_at_leases(self) -> None:
+        if self._lease_tasks is not None:
+            await self._lease_tasks.look()
 
     async def work(self) -> bool:
         """One step; whether a transaction is on its way."""
         await self._sender.record_outcomes()
         due = [task async for task in self._finder.due()]
+        if self._lease_tasks is not None:
+            due += await self._lease_tasks.due()
         now = asyncio.get_running_loop().time(), self._config.clock.now()
         self._due_since = {
             task.call.purpose: self._due_since.get(task.call.purpose, now) for task in due

@@ -57,6 +57,12 @@ class Metrics:
             ["cluster", "call"],
             registry=registry,
         )
+        self._unsettled = Gauge(
+            "rackstream_keeper_lease_unsettled_hours",
+            "Age of the oldest unsettled hour of a cluster's leases.",
+            ["cluster"],
+            registry=registry,
+        )
         self._spent = Gauge(
             "rackstream_keeper_spent_day_wei",
             "Fees paid for transactions of the last 24 hours, in wei.",
@@ -119,6 +125,10 @@ class Metrics:
         self._notices.clear()
         for (cluster_id, call), ends_at in ends.items():
             self._notices.labels(str(cluster_id), call).set(ends_at)
+
+    def unsettled(self, cluster_id: int, hours: int) -> None:
+        """How long a cluster's leases have waited for a settlement."""
+        self._unsettled.labels(str(cluster_id)).set(hours)
 
     def budget(self, spent_wei: int, limit_wei: int) -> None:
         """Fees of the last 24 hours, and their limit."""

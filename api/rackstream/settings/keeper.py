@@ -9,13 +9,13 @@ from pydantic import Field
 from pydantic_settings import SettingsConfigDict
 
 from rackstream.settings.common import ClockKind, NodeUrls, RecordFolder, ServiceSettings, shared
-from rackstream.types import UINT64_MAX
+from rackstream.types import MAX_REPORTERS, UINT64_MAX
 
 _KEEPER: Final = "RACKSTREAM_KEEPER_"
 
 
 class KeeperSettings(ServiceSettings):
-    """Distributes income, forwards stuck payments, applies specifications and finalizes figures.
+    """Distributes income, settles leases, and does what else is due on chain.
 
     Anybody can run a keeper; several share the work. It needs the key of an account that pays for
     gas; this account needs no role.
@@ -62,6 +62,12 @@ class KeeperSettings(ServiceSettings):
 
     least_coverage_bps: int = Field(12_500, ge=0, le=1_000_000)
     """It warns if a cluster's debt service coverage (DSCR) is below this, in 1/10,000."""
+
+    reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
+    """URLs of the reporters, separated by commas. Leases are settled with their statements."""
+
+    lease_hours: int = Field(24, ge=1, le=168)
+    """A lease is settled when this many of its hours are final, or its last one is."""
 
     day_gwei: int = Field(10_000_000, ge=1, le=10**15)
     """Maximum gas cost within 24 hours, in gwei; 10,000,000 gwei are 0.01 ether."""
