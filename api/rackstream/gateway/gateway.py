@@ -51,6 +51,7 @@ from rackstream.gateway.inference.cluster_monitor import (
     require_stated,
 )
 from rackstream.gateway.inference.fleet import Fleet
+from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.paid_request import PaidInference
 from rackstream.gateway.inference.upstream import Upstreams
@@ -275,6 +276,7 @@ class Gateway:
             oracle=MetricsOracle(client, deployment.address_of("MetricsOracle")),
             authority=Authority(client, deployment.address_of("Authority")),
         )
+        self._lease_monitor = LeaseMonitor(config.fleet, client, deployment)
         self._lease = Lease(database)
         self._trace_lock = asyncio.Lock()
         self._is_started = False
@@ -288,6 +290,7 @@ class Gateway:
                     "journal": self._journal.run,
                     "accounts": lambda: self.accounts.run(self._config.poll_seconds),
                     "standings": self._cluster_monitor.run,
+                    "leases": lambda: self._lease_monitor.run(self._config.clock),
                     "models": self._model_info.run,
                     "collect": self._collector.run,
                     "settle": self._batch_settler.run,
@@ -421,6 +424,7 @@ class Gateway:
         await self._enable_exact_scheme()
         await self._minimum_amounts.refresh()
         await self._cluster_monitor.refresh()
+        await self._lease_monitor.refresh(self._config.clock.now())
         await self.accounts.follow()
         self._is_started = True
         _log.info("started", chain=deployment.chain_id)

@@ -170,6 +170,7 @@ def _model(gateway: Gateway, model: str) -> dict[str, Any]:
                 "inputPrice": price.input,
                 "outputPrice": price.output,
                 "isLive": health is not None and health.is_live,
+                "isLeased": served.upstream.is_leased,
                 "quote": served.signed.to_json(),
             }
             for served in served_models

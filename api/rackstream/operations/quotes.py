@@ -24,13 +24,16 @@ from rackstream.types import Address, Signature
 
 @dataclass(frozen=True)
 class Server:
-    """An inference server of a cluster. `models`: customers' name of a model → the server's."""
+    """An inference server of a cluster. `models`: customers' name of a model → the server's.
+    `gpus`: the UUIDs of those that it uses.
+    """
 
     cluster_id: int
     url: str
     slots: int
     models: Mapping[str, str]
     tokenizer: str | None
+    gpus: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -39,7 +42,7 @@ class Server:
             "slots": self.slots,
             "models": dict(self.models),
             "tokenizer": self.tokenizer,
-        }
+        } | ({"gpus": list(self.gpus)} if self.gpus else {})
 
 
 def sign(system: System, quote: Quote, operator: AccountAPI) -> SignedQuote:
@@ -76,7 +79,8 @@ def signature_of(message: TypedMessage, account: AccountAPI) -> Signature:
 def put(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
     """Write a quote, and optionally a server, to the fleet file.
 
-    They replace the cluster's quote for the same model and its server with the same URL.
+    They replace the cluster's quote for the same model and its server with the same URL. The server
+    keeps its GPUs unless others are named.
     """
     content = _content(fleet)
     place = (signed.quote.cluster_id, signed.quote.model)
@@ -84,11 +88,13 @@ def put(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
         one for one in content["quotes"] if (one["clusterId"], one["model"]) != place
     ] + [signed.to_json()]
     if server is not None:
-        content["upstreams"] = [
-            one
-            for one in content["upstreams"]
-            if (one["clusterId"], one["url"]) != (server.cluster_id, server.url)
-        ] + [server.to_json()]
+        others, entry = [], server.to_json()
+        for one in content["upstreams"]:
+            if (one["clusterId"], one["url"]) != (server.cluster_id, server.url):
+                others.append(one)
+            elif "gpus" in one:
+                entry.setdefault("gpus", one["gpus"])
+        content["upstreams"] = [*others, entry]
     _write(fleet, content)
 
 

@@ -172,6 +172,8 @@ def test_load_fleet__two_quotes__uses_the_one_valid_longer(
     "changes",
     [
         {"slots": 0},
+        {"gpus": "GPU-a"},
+        {"gpus": [0]},
         {"url": "ftp://server"},
         {"tokenizer": "unheard-of"},
         {"models": {"unquoted": "own"}},

@@ -10,6 +10,7 @@ from ape import chain, reverts
 from ape.api import AccountAPI
 
 from rackstream.domain.payments.prices import Price, Quote, gateway_domain
+from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.gateway.inference.fleet import load_fleet
 from rackstream.operations import quotes
 from rackstream.operations.deployment.system import DeploymentError, System
@@ -50,9 +51,9 @@ def test_put__again_and_another_server__gateway_reads_the_newest(
 ) -> None:
     live_cluster, _ = scenario.live_cluster([holder], [1_000 * SHARE])
     fleet = tmp_path / "gateway" / "fleet.json"
-    for price in (100_000, 200_000):
+    for price, gpus in ((100_000, ("GPU-a",)), (200_000, ())):
         signed = quotes.sign(system, quote(live_cluster, price), operator)
-        quotes.put(fleet, signed, server(live_cluster))
+        quotes.put(fleet, signed, replace(server(live_cluster), gpus=gpus))
     quotes.put(fleet, signed, server(live_cluster, "http://127.0.0.1:10"))
 
     domain = gateway_domain(int(chain.chain_id), Address(str(system.payments.address)))
@@ -62,6 +63,7 @@ def test_put__again_and_another_server__gateway_reads_the_newest(
         "http://127.0.0.1:9",
         "http://127.0.0.1:10",
     ]
+    assert [served.upstream.gpu_ids for served in served_models] == [{gpu_id_of("GPU-a")}, set()]
     assert {served.quote.floor for served in served_models} == {Price(200_000, 400_000)}
     assert {served.upstream_model for served in served_models} == {"tiny-1b"}
     assert quotes.describe(signed).startswith(

@@ -3,12 +3,13 @@
 The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
 
     {"quotes": [signed quote, …],                            `rackstream run quote` writes these
-     "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 64,
+     "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 64, "gpus": ["GPU-5fd4…", …],
                     "models": {"llama-3-70b": "meta-llama/Meta-Llama-3-70B"},
                     "tokenizer": "rackstream-ngram", "apiKeyFile": "/run/secrets/upstream"}],
      "statements": [signed statement about a model, …]}      `rackstream run models --statement`
 
-`models` maps the name that customers use to the server's own name. Servers are ranked by:
+`models` maps the name that customers use to the server's own name. A server gets no requests while
+one of its `gpus` is leased (`lease_monitor`). The others are ranked by:
 
 1. no recent failure, on a cluster with current measurements and at least 95 % availability;
 2. the maximum cost of the request there;
@@ -28,7 +29,7 @@ from typing import Any, Final
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import BPS, Price, Quote, SignedQuote
 from rackstream.domain.payments.tokenizer import count_tokens
-from rackstream.domain.signing.codec import parse_json, parse_uint
+from rackstream.domain.signing.codec import gpu_id_of, parse_json, parse_uint
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import (
     ConfigurationError,
@@ -40,7 +41,7 @@ from rackstream.errors import (
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens
 from rackstream.gateway.inference.upstream import Upstream
-from rackstream.types import UINT32_MAX, Address, ClusterId
+from rackstream.types import UINT32_MAX, Address, ClusterId, GpuId
 
 MAX_SLOTS: Final = 100_000
 
@@ -143,9 +144,14 @@ class Fleet:
         """The signers of the cluster's quotes."""
         return {one.operator for one in self.quotes if one.quote.cluster_id == cluster_id}
 
+    def servers(self, cluster_id: ClusterId) -> Sequence[Upstream]:
+        return self._by_cluster[cluster_id]
+
     def load_bps(self, cluster_id: ClusterId) -> int:
-        """The share of a cluster's slots in use, in 1/10,000."""
-        servers = self._by_cluster[cluster_id]
+        """The share of a cluster's slots in use, in 1/10,000, without leased servers."""
+        servers = [server for server in self._by_cluster[cluster_id] if not server.is_leased]
+        if not servers:
+            return BPS
         taken = sum(min(server.in_flight, server.slots) for server in servers)
         return taken * BPS // sum(server.slots for server in servers)
 
@@ -154,7 +160,8 @@ class Fleet:
 
         Raises:
             UnknownModel: The fleet has no quote for the model.
-            UpstreamUnavailable: No quote is valid now, no cluster is live, or all servers are full.
+            UpstreamUnavailable: No quote is valid now, no cluster is live, or all servers are full
+                or leased.
         """
         served_models = self._by_model.get(model)
         if served_models is None:
@@ -164,7 +171,7 @@ class Fleet:
         for served in served_models:
             quote, server = served.quote, served.upstream
             health = self.health.get(served.cluster_id)
-            if health is None or not health.is_live:
+            if health is None or not health.is_live or server.is_leased:
                 continue
             if not quote.valid_from <= now < quote.valid_until or server.in_flight >= server.slots:
                 continue
@@ -242,7 +249,9 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     tokenizer = fields.get("tokenizer")
     if tokenizer is not None and tokenizer not in TOKENIZERS:
         raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; known are {sorted(TOKENIZERS)}")
-    server = Upstream(url.rstrip("/"), slots, _secret(fields.get("apiKeyFile")))
+    server = Upstream(
+        url.rstrip("/"), slots, _secret(fields.get("apiKeyFile")), _gpu_ids(fields.get("gpus", []))
+    )
     found: list[ServedModel] = []
     for model, upstream_model in models.items():
         matching = [q for q in quotes if (q.quote.cluster_id, q.quote.model) == (cluster_id, model)]
@@ -252,6 +261,12 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
         count = None if tokenizer is None else TOKENIZERS[tokenizer]
         found.append(ServedModel(quote, server, upstream_model, count))
     return found
+
+
+def _gpu_ids(uuids: object) -> frozenset[GpuId]:
+    if not isinstance(uuids, list) or not all(isinstance(one, str) and one for one in uuids):
+        raise InvalidInput("an upstream's gpus must be a list of UUIDs")
+    return frozenset(map(gpu_id_of, uuids))
 
 
 def _secret(path: object) -> dict[str, str]:

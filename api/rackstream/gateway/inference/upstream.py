@@ -29,6 +29,7 @@ from rackstream.gateway.inference.answers import (
     parse_answer,
     request_error,
 )
+from rackstream.types import GpuId
 
 MAX_ANSWER_BYTES: Final = 32 * 1024 * 1024
 _MAX_LINE_BYTES: Final = 1024 * 1024
@@ -68,11 +69,15 @@ class UpstreamAnswered(RackstreamError):
 
 @dataclass(slots=True)
 class Upstream:
-    """One server and its current state. `slots` is how many requests it processes at a time."""
+    """One server and its current state. `slots` is how many requests it processes at a time.
+    `gpu_ids` are the GPUs that it uses; empty if they are unknown.
+    """
 
     url: str
     slots: int
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    gpu_ids: frozenset[GpuId] = frozenset()
+    is_leased: bool = False
     in_flight: int = 0
     latency_ms: int = 0
     failures: int = 0

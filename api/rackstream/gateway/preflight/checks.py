@@ -241,6 +241,8 @@ async def _on_chain_of(plan: Plan, client: ChainClient, fleet: Fleet) -> AsyncIt
             yield finding
         async for finding in check_fleet.quotes(fleet, client, plan.deployment, now):
             yield finding
+        async for finding in check_fleet.leases(fleet, client, plan.deployment, now):
+            yield finding
         async for finding in check_fleet.statements(fleet, client, plan.deployment):
             yield finding
         dollars = stablecoin.Dollars(client, plan.deployment, plan.account)

@@ -23,6 +23,7 @@ from rackstream.gateway.inference.cluster_monitor import (
     require_stated,
 )
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
+from rackstream.gateway.inference.lease_monitor import LeaseMonitor
 from rackstream.gateway.inference.upstream import Upstream
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted
 from rackstream.types import ClusterId
@@ -79,6 +80,24 @@ async def _cluster(
             f" available less than {RELIABLE_BPS * 100 // BPS} % of the time",
         )
     return good(subject, f"{name} is live")
+
+
+async def leases(
+    fleet: Fleet, client: ChainClient, deployment: Deployment, now: int
+) -> AsyncIterator[Finding]:
+    """Name the servers whose GPUs are leased, or may be."""
+    monitor = LeaseMonitor(fleet, client, deployment)
+    await monitor.refresh(now)
+    for cluster_id in fleet.clusters:
+        for server in fleet.servers(cluster_id):
+            if server.is_leased:
+                yield noted("lease", f"{server.host} gets no requests while its GPUs are leased")
+            elif cluster_id in monitor.uncertain and not server.gpu_ids:
+                yield noted(
+                    "lease",
+                    f"{server.host} may use leased GPUs of cluster {cluster_id}: name its GPUs in"
+                    " the fleet file (`rackstream run quote --uuids`)",
+                )
 
 
 async def quotes(

@@ -52,6 +52,11 @@ from rackstream.operations.command_line import (
     help="Tokenizer to verify the server's token counts. Only rackstream-ngram is known.",
 )
 @click.option(
+    "--uuids",
+    help="The server's GPUs, separated by commas or white space. It gets no requests while one of"
+    " them is leased.",
+)
+@click.option(
     "--fleet",
     type=click.Path(dir_okay=False, path_type=Path),
     required=True,
@@ -71,6 +76,7 @@ def cli(
     upstream_model: str | None,
     slots: int,
     tokenizer: str | None,
+    uuids: str | None,
     fleet: Path,
     deployments: Path | None,
 ) -> None:
@@ -85,6 +91,9 @@ def cli(
     from rackstream.operations import quotes
     from rackstream.types import Address, ClusterId
 
+    gpus = tuple((uuids or "").replace(",", " ").split())
+    if gpus and upstream is None:
+        raise click.UsageError("--uuids needs --upstream")
     system = open_record(deployments).system()
     quote = Quote(
         ClusterId(cluster_id),
@@ -102,7 +111,9 @@ def cli(
     server = (
         None
         if upstream is None
-        else quotes.Server(cluster_id, upstream, slots, {model: upstream_model or model}, tokenizer)
+        else quotes.Server(
+            cluster_id, upstream, slots, {model: upstream_model or model}, tokenizer, gpus
+        )
     )
     quotes.put(fleet, signed, server)
     click.echo(quotes.describe(signed))

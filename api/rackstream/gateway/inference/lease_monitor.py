@@ -1,0 +1,80 @@
+"""Takes servers out of the fleet while their GPUs are leased."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import structlog
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry
+from rackstream.chain.deployments import Deployment
+from rackstream.clock import Clock
+from rackstream.domain.leases.delivery import assign_gpus
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import ChainError, Unavailable
+from rackstream.gateway.inference.fleet import Fleet
+from rackstream.market.lease_book import LeaseBook
+from rackstream.market.lease_reader import LeaseReader
+from rackstream.types import ClusterId, GpuId
+
+_log = structlog.get_logger(__name__)
+
+DRAIN_SECONDS: Final = 120
+"""A server gets no requests this long before a lease, so that its last answers can finish."""
+
+_POLL_SECONDS: Final = 15.0
+
+
+class LeaseMonitor:
+    """Keeps `is_leased` of the fleet's servers up to date. `run` is its loop."""
+
+    def __init__(self, fleet: Fleet, client: ChainClient, deployment: Deployment) -> None:
+        self._fleet = fleet
+        self._reader = LeaseReader(client, deployment)
+        self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._book = LeaseBook()
+        self._gpu_counts: dict[ClusterId, int] = {}
+        self.uncertain: list[ClusterId] = []
+        """Clusters that are leased in part, and have a server whose GPUs are unknown."""
+
+    async def run(self, clock: Clock) -> None:
+        """Read the chain periodically until cancelled."""
+        while True:
+            await asyncio.sleep(_POLL_SECONDS)
+            try:
+                await self.refresh(clock.now())
+            except (Unavailable, ChainError) as error:
+                _log.warning("the look at leases is delayed", reason=error.message)
+
+    async def refresh(self, now: int) -> None:
+        """Raises Unavailable or ChainError; the leases known so far still begin and end."""
+        try:
+            book = await self._reader.book()
+            for cluster_id in {one.cluster_id for one in book.unsettled()} & {
+                *self._fleet.clusters
+            }:
+                spec, _ = await self._registry.spec_at(cluster_id, epoch_at(now))
+                self._gpu_counts[cluster_id] = spec.gpu_count
+            self._book = book
+        finally:
+            self._withhold(now)
+
+    def _withhold(self, now: int) -> None:
+        uncertain = []
+        for cluster_id, gpu_count in self._gpu_counts.items():
+            leased: set[GpuId] = set()
+            for epoch in {epoch_at(now), epoch_at(now + DRAIN_SECONDS)}:
+                leased.update(*assign_gpus(self._book.of_cluster(cluster_id), epoch).values())
+            servers = self._fleet.servers(cluster_id)
+            for server in servers:
+                is_leased = len(leased) >= gpu_count or not leased.isdisjoint(server.gpu_ids)
+                if is_leased != server.is_leased:
+                    _log.info("server", host=server.host, cluster=cluster_id, leased=is_leased)
+                server.is_leased = is_leased
+            if leased and any(not one.gpu_ids and not one.is_leased for one in servers):
+                uncertain.append(cluster_id)
+        if uncertain and uncertain != self.uncertain:
+            _log.warning("the fleet file does not say which GPUs are used", clusters=uncertain)
+        self.uncertain = uncertain
