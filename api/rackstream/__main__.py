@@ -26,6 +26,9 @@ _COMMANDS: Final = {
     "client": _Command("client.__main__", "main", None, "pay for inference: deposit, ask, keys"),
     "mcp": _Command("mcp.__main__", "main", "mcp", "let an AI assistant buy inference (MCP)"),
     "agent": _Command("agent.__main__", "main", None, "sample this node's GPUs for the reporters"),
+    "access": _Command(
+        "access.__main__", "main", None, "open this node to the lessees of its GPUs"
+    ),
     "oracle": _Command("oracle.__main__", "main", "server", "run a reporter, or check its set-up"),
     "gateway": _Command("gateway.__main__", "main", "server", "sell inference, or check a gateway"),
     "keeper": _Command("keeper.__main__", "main", "server", "distribute clusters' income when due"),

@@ -8,7 +8,9 @@ import traceback
 from collections.abc import Mapping, MutableMapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, TextIO
+from typing import Any, TextIO, cast
+
+import structlog
 
 from rackstream.errors import redacted
 
@@ -32,6 +34,21 @@ class LogStream:
 def redact_event(_logger: Any, _method: str, event: MutableMapping[str, Any]) -> Mapping[str, Any]:
     """A structlog processor that reduces every URL in an event to its scheme and host."""
     return {name: _redacted(value) for name, value in event.items()}
+
+
+def log_as_json() -> None:
+    """Write each event to standard error as a line of JSON, in a service without a web server."""
+    structlog.configure(
+        processors=[
+            structlog.processors.add_log_level,
+            structlog.processors.TimeStamper(fmt="iso", utc=True),
+            redact_event,
+            structlog.processors.JSONRenderer(),
+        ],
+        logger_factory=structlog.PrintLoggerFactory(cast(TextIO, LogStream(sys.stderr))),
+        cache_logger_on_first_use=True,
+    )
+    redact_libraries()
 
 
 def redact_libraries() -> None:

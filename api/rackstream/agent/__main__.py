@@ -20,7 +20,6 @@ import sys
 import time
 from argparse import Namespace
 from contextlib import suppress
-from typing import TextIO, cast
 
 import httpx
 import structlog
@@ -43,7 +42,7 @@ from rackstream.clock import Clock, SystemClock
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, InvalidInput, OutboxUnavailable, RackstreamError
-from rackstream.logs import LogStream, redact_event, redact_libraries
+from rackstream.logs import log_as_json, redact_libraries
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import PowerModel, Replay
 from rackstream.recordings.synthetic import self_made_trace
@@ -72,17 +71,7 @@ def main() -> int:
     if arguments.command == "check":
         return asyncio.run(_check())
     settings = load_settings(parser, AgentSettings)
-    structlog.configure(
-        processors=[
-            structlog.processors.add_log_level,
-            structlog.processors.TimeStamper(fmt="iso", utc=True),
-            redact_event,
-            structlog.processors.JSONRenderer(),
-        ],
-        logger_factory=structlog.PrintLoggerFactory(cast(TextIO, LogStream(sys.stderr))),
-        cache_logger_on_first_use=True,
-    )
-    redact_libraries()
+    log_as_json()
     try:
         asyncio.run(_run_until_signal(settings))
     except (ConfigurationError, InvalidInput) as error:

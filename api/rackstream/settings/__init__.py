@@ -5,6 +5,7 @@ services on a machine share (chain id, clock, RPC URL, oracle, folder of deploym
 set once with the prefix `RACKSTREAM_`. Entry points load the settings and pass their values on.
 """
 
+from rackstream.settings.access import AccessSettings
 from rackstream.settings.agent import AgentSettings, BillableKind, SourceKind
 from rackstream.settings.audit import AuditSettings
 from rackstream.settings.client import ClientSettings, PayerSettings
@@ -18,6 +19,7 @@ from rackstream.settings.statement import StatementSettings
 from rackstream.settings.web import WebSettings
 
 __all__ = [
+    "AccessSettings",
     "AgentSettings",
     "AuditSettings",
     "BillableKind",

@@ -1,0 +1,1 @@
+"""Opens a machine to the lessees of its GPUs."""

@@ -1,0 +1,99 @@
+"""`rackstream access`: opens a machine to its lessees, configured by RACKSTREAM_ACCESS_…
+
+It runs until SIGTERM or SIGINT, and then leaves open what is open.
+
+Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import shutil
+import signal
+import sys
+from contextlib import suppress
+
+import structlog
+
+from rackstream.access.access_watch import AccessWatch
+from rackstream.access.hook_runner import HookRunner
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.clock import ChainClock
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.clock import Clock, SystemClock
+from rackstream.errors import ConfigurationError, DeploymentMissing, Unavailable
+from rackstream.logs import log_as_json
+from rackstream.service_command import load_settings, service_parser
+from rackstream.settings import AccessSettings, ClockKind
+from rackstream.types import ClusterId
+
+_log = structlog.get_logger("rackstream.access")
+
+
+def main() -> int:
+    parser = service_parser("access", AccessSettings)
+    parser.parse_args()
+    settings = load_settings(parser, AccessSettings)
+    log_as_json()
+    try:
+        _serve(settings)
+    except ConfigurationError as error:
+        _log.error("cannot start", code=error.code, error=error.message)
+        return 2
+    except OSError as error:
+        _log.error("ended", error=str(error))
+        return 1
+    return 0
+
+
+def _serve(settings: AccessSettings) -> None:
+    deployment = deployments.load(settings.deployments_dir, settings.chain_id)
+    if leases_record(deployment) is None:
+        raise DeploymentMissing(settings.chain_id, Leases.ABI)
+    if shutil.which(settings.hook[0]) is None:
+        raise ConfigurationError(f"the hook {settings.hook[0]} is not an executable program")
+    settings.data_dir.mkdir(parents=True, exist_ok=True)
+    with (settings.data_dir / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise ConfigurationError(f"another process uses {settings.data_dir}") from None
+        asyncio.run(_run_until_signal(settings, deployment))
+
+
+async def _run_until_signal(settings: AccessSettings, deployment: Deployment) -> None:
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    clock: Clock = SystemClock()
+    if settings.clock is ClockKind.CHAIN:
+        clock = ChainClock(settings.rpc_urls[0], settings.chain_id)
+    hook = HookRunner(settings.hook, settings.data_dir / "open.json", settings.hook_timeout_s)
+    client = ChainClient(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
+    watch = AccessWatch(
+        client,
+        deployment,
+        hook,
+        cluster_id=ClusterId(settings.cluster_id),
+        uuids=settings.gpus,
+        confirmations=settings.depth,
+    )
+    _log.info("started", cluster=settings.cluster_id, gpus=len(settings.gpus))
+    try:
+        while not stop.is_set():
+            try:
+                await watch.look(clock.now())
+            except (Unavailable, OSError) as error:
+                # A lessee who has filled the disk must still be shut out later.
+                _log.error("step failed", reason=str(error))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(stop.wait(), settings.poll_ms / 1_000)
+    finally:
+        await client.close()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,70 @@
+"""Follows a cluster's leases, and passes this machine's grants to the hook."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import structlog
+
+from rackstream.access.grants import grants_in
+from rackstream.access.hook_runner import HookRunner
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry
+from rackstream.chain.deployments import Deployment
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import ChainBehind, ChainError, Unavailable
+from rackstream.market.lease_reader import LeaseReader
+from rackstream.types import ClusterId, Epoch
+
+_log = structlog.get_logger(__name__)
+
+
+class AccessWatch:
+    """Acts on blocks with enough `confirmations`, because closing deletes a lessee's files."""
+
+    def __init__(
+        self,
+        client: ChainClient,
+        deployment: Deployment,
+        hook: HookRunner,
+        *,
+        cluster_id: ClusterId,
+        uuids: Sequence[str],
+        confirmations: int,
+    ) -> None:
+        self._client = client
+        self._reader = LeaseReader(client, deployment)
+        self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._hook = hook
+        self._cluster_id = cluster_id
+        self._uuids = uuids
+        self._confirmations = confirmations
+        self._leases: list[GpuLease] | None = None
+        self._block = hook.block
+
+    async def look(self, now: int) -> None:
+        """One step at a Unix second. Without a node, known leases still begin and end on time."""
+        try:
+            await self._read()
+        except (Unavailable, ChainError) as error:
+            _log.warning("the look at leases is delayed", reason=error.message)
+        if self._leases is None:
+            await self._hook.close_expired(now)
+        else:
+            grants = grants_in(epoch_at(now), self._leases, self._uuids, self._hook.opened)
+            await self._hook.apply(grants, self._block)
+
+    async def _read(self) -> None:
+        await self._client.check()
+        block = max((await self._client.block()).number - self._confirmations, 0)
+        if block < self._block:
+            # To such a node, a lease may have its previous holder, or not exist.
+            raise ChainBehind(self._client.node.host, self._block - block, 0)
+        leases = (await self._reader.book(block)).of_cluster(self._cluster_id)
+        _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=block)
+        if last_epoch:
+            end = Epoch(last_epoch + 1)
+            leases = [replace(one, until_epoch=min(one.until_epoch, end)) for one in leases]
+        self._leases, self._block = leases, block

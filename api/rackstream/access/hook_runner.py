@@ -1,0 +1,131 @@
+"""Calls the operator's hook until the machine is as the grants say.
+
+1. Close the leases that are over or have another holder.
+2. Take GPUs away from the leases that lose them.
+3. Open or update the others. A GPU is not handed out while another lease may still have it.
+
+A grant is written to disk before it is opened, and removed after it was closed, so that a killed
+process leaves nothing open for good. Failed calls are repeated, as is each `open` after a start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import structlog
+from pydantic import BaseModel, ValidationError
+
+from rackstream.access.grants import AccessGrant
+from rackstream.errors import ConfigurationError, reason_of
+
+_log = structlog.get_logger(__name__)
+
+
+class _StoredGrants(BaseModel):
+    block: int = 0
+    grants: dict[int, AccessGrant] = {}
+
+
+class HookRunner:
+    """`opened`: the grants that may be in force, as of `block`. Both are stored at `path`.
+
+    Raises ConfigurationError if that file is damaged.
+    """
+
+    def __init__(self, command: Sequence[str], path: Path, timeout_seconds: float) -> None:
+        self._command = command
+        self._path = path
+        self._timeout_seconds = timeout_seconds
+        try:
+            stored = _StoredGrants.model_validate_json(path.read_bytes() if path.exists() else "{}")
+        except ValidationError:
+            raise ConfigurationError(
+                f"{path} is damaged: close this machine's leases by hand, then delete the file"
+            ) from None
+        self.opened = stored.grants
+        self.block = stored.block if stored.grants else 0
+        # The grants for which the hook has succeeded since the start.
+        self._confirmed: dict[int, AccessGrant] = {}
+
+    async def apply(self, wanted: Mapping[int, AccessGrant], block: int) -> None:
+        """Make one attempt at everything that differs. Raises OSError if nothing can be stored."""
+        self.block = block
+        for lease_id, before in list(self.opened.items()):
+            grant = wanted.get(lease_id)
+            if grant is None or grant.holder != before.holder:
+                await self._close(before)
+            elif (kept := tuple(one for one in before.gpus if one in grant.gpus)) != before.gpus:
+                await self._open(grant.model_copy(update={"gpus": kept}))
+        for grant in wanted.values():
+            if self._confirmed.get(grant.lease_id) != grant and not self._is_blocked(grant):
+                await self._open(grant)
+
+    async def close_expired(self, now: int) -> None:
+        """Close the grants that have ended by a Unix second."""
+        for grant in list(self.opened.values()):
+            if now >= grant.until:
+                await self._close(grant)
+
+    def _is_blocked(self, grant: AccessGrant) -> bool:
+        return any(
+            other.holder != grant.holder
+            if other.lease_id == grant.lease_id
+            else set(other.gpus) & set(grant.gpus)
+            for other in self.opened.values()
+        )
+
+    async def _open(self, grant: AccessGrant) -> None:
+        lease_id = grant.lease_id
+        self._confirmed.pop(lease_id, None)
+        # Until the hook succeeds, the lease may have its old GPUs or its new ones.
+        both = tuple(sorted({*grant.gpus, *self.opened.get(lease_id, grant).gpus}))
+        self._store(self.opened | {lease_id: grant.model_copy(update={"gpus": both})})
+        if await self._call("open", grant):
+            self._store(self.opened | {lease_id: grant})
+            self._confirmed[lease_id] = grant
+
+    async def _close(self, grant: AccessGrant) -> None:
+        self._confirmed.pop(grant.lease_id, None)
+        if await self._call("close", grant):
+            self._store({id_: one for id_, one in self.opened.items() if id_ != grant.lease_id})
+
+    def _store(self, grants: dict[int, AccessGrant]) -> None:
+        replacement = self._path.with_suffix(".new")
+        with replacement.open("w", encoding="utf-8") as file:
+            file.write(_StoredGrants(block=self.block, grants=grants).model_dump_json())
+            file.flush()
+            os.fsync(file.fileno())
+        replacement.replace(self._path)
+        self.opened = grants
+
+    async def _call(self, action: Literal["open", "close"], grant: AccessGrant) -> bool:
+        log = _log.bind(action=action, lease=grant.lease_id, holder=grant.holder)
+        try:
+            status = await self._status(action, grant.model_dump_json(by_alias=True).encode())
+        except OSError as error:  # also a timeout
+            log.error("hook failed", reason=reason_of(error))
+            return False
+        if status:
+            log.error("hook failed", reason=f"exit status {status}")
+        else:
+            log.info("hook succeeded", gpus=len(grant.gpus), has_key=grant.ssh_key is not None)
+        return status == 0
+
+    async def _status(self, action: str, content: bytes) -> int:
+        process = await asyncio.create_subprocess_exec(
+            *self._command, action, stdin=asyncio.subprocess.PIPE, start_new_session=True
+        )
+        try:
+            await asyncio.wait_for(process.communicate(content), self._timeout_seconds)
+        finally:
+            if process.returncode is None:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+            status = await process.wait()
+        return status

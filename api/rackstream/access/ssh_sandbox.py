@@ -1,0 +1,205 @@
+"""An example hook: one SSH server for each lease, in a sandbox. Needs bubblewrap and OpenSSH.
+
+    python -m rackstream.access.ssh_sandbox FOLDER open|close
+
+The lessee logs in as `lessee`, on 127.0.0.1 at the port of the lease's host (`name:port`), and sees
+`/usr`, a home folder, the leased GPUs and the lease's own processes. The sandbox has no network: a
+supervisor outside passes connections to a Unix socket that the sandbox has inherited.
+
+`open` starts the sandbox, or restarts it if its key, GPUs or port have changed. `close` kills its
+processes and deletes its files. Root's sandboxes run as `nobody`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import fcntl
+import json
+import os
+import pwd
+import re
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Collection
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any, Final
+
+_SSHD: Final = "/usr/sbin/sshd"
+_DRIVER: Final = Path("/proc/driver/nvidia/gpus")
+
+_ETC: Final = {
+    "passwd": "lessee:*:1000:1000::/home/lessee:/bin/bash\n",
+    "group": "lessee:x:1000:\n",
+    "sshd_config": """\
+HostKey /etc/host_key
+AuthorizedKeysFile /etc/authorized_keys
+AuthenticationMethods publickey
+LoginGraceTime 20
+StrictModes no
+Subsystem sftp internal-sftp
+""",
+}
+
+# Runs in the sandbox, with the listening socket as its standard input.
+_ACCEPT: Final = f"""
+import socket, subprocess
+listener = socket.socket(fileno=0)
+while True:
+    with listener.accept()[0] as client:
+        subprocess.Popen(["{_SSHD}", "-if", "/etc/sshd_config"], stdin=client, stdout=client)
+"""
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Opens or closes the lease on standard input.")
+    parser.add_argument("folder", type=Path, help="for the leases' files")
+    parser.add_argument("action", choices=["open", "close"])
+    arguments = parser.parse_args()
+    grant = json.load(sys.stdin)
+    folder = arguments.folder.resolve() / f"lease-{int(grant['leaseId'])}"
+    try:
+        if arguments.action == "open":
+            _open(folder, grant)
+        elif folder.exists():
+            _stop(folder)
+            # The lessee may have left folders that are read-only, or too deep for `rmtree`.
+            subprocess.run(["chmod", "-R", "u+rwX", folder], check=True)
+            subprocess.run(["rm", "-rf", folder], check=True)
+    except (OSError, ValueError, subprocess.CalledProcessError) as error:
+        sys.exit(f"{folder}: {error}")
+
+
+def _open(folder: Path, grant: dict[str, Any]) -> None:
+    wanted = json.dumps([grant["sshKey"], grant["gpus"], grant["host"]])
+    running = folder / "running.json"
+    if _supervisor(folder) and running.exists() and running.read_text() == wanted:
+        return
+    _stop(folder)
+    running.unlink(missing_ok=True)
+    if grant["sshKey"] is None:
+        return
+    port = grant["host"].rpartition(":")[2]
+    if not port.isdecimal() or not 0 < int(port) < 2**16:
+        raise ValueError(f"the lease's host {grant['host']!r} does not end with a port")
+    _prepare(folder, grant["sshKey"])
+    _start(folder, int(port), gpu_devices(grant["gpus"]))
+    running.write_text(wanted)
+
+
+def _prepare(folder: Path, ssh_key: str) -> None:
+    etc, home = folder / "etc", folder / "home"
+    etc.mkdir(parents=True, exist_ok=True)
+    home.mkdir(mode=0o700, exist_ok=True)
+    for name, content in (_ETC | {"authorized_keys": f"{ssh_key}\n"}).items():
+        (etc / name).write_text(content)
+    host_key = etc / "host_key"
+    if not host_key.exists():
+        subprocess.run(["ssh-keygen", "-qt", "ed25519", "-N", "", "-f", host_key], check=True)
+    if owner := _unprivileged():
+        for path in (home, host_key):
+            os.chown(path, owner["user"], owner["group"])
+
+
+def _unprivileged() -> dict[str, Any]:
+    """The arguments of `Popen` that give up root's rights."""
+    if os.geteuid() != 0:
+        return {}
+    nobody = pwd.getpwnam("nobody")
+    return {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+
+
+def gpu_devices(uuids: Collection[str], driver: Path = _DRIVER) -> list[str]:
+    """The device files for these GPUs; none on a machine without NVIDIA's driver."""
+    devices = []
+    for information in sorted(driver.glob("*/information")):
+        fields = dict(re.findall(r"^(.+?):\s+(\S+)", information.read_text(), re.MULTILINE))
+        if fields.get("GPU UUID") in uuids:
+            devices.append(f"/dev/nvidia{fields['Device Minor']}")
+    if driver.exists() and len(devices) < len(uuids):
+        raise ValueError(f"the driver has only {len(devices)} of the GPUs {', '.join(uuids)}")
+    return [*devices, "/dev/nvidiactl", "/dev/nvidia-uvm"] if devices else []
+
+
+def _bubblewrap(folder: Path, devices: Collection[str]) -> list[str]:
+    command = ["bwrap", "--unshare-all", "--unshare-user", "--die-with-parent", "--new-session"]
+    command += ["--uid", "1000", "--gid", "1000", "--hostname", folder.name]
+    command += ["--proc", "/proc", "--dev", "/dev", "--tmpfs", "/tmp"]  # noqa: S108 - its own
+    for path in ("/usr", "/bin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache"):
+        command += ["--ro-bind-try", path, path]
+    for file in (folder / "etc").iterdir():
+        command += ["--ro-bind", str(file), f"/etc/{file.name}"]
+    for device in devices:
+        command += ["--dev-bind", device, device]
+    command += ["--bind", str(folder / "home"), "/home/lessee", "--chdir", "/"]
+    return [*command, "/usr/bin/python3", "-I", "-c", _ACCEPT]
+
+
+def _start(folder: Path, port: int, devices: Collection[str]) -> None:
+    """Leave a supervisor running, and wait until the SSH server answers."""
+    with socket.create_server(("127.0.0.1", port)) as public, (folder / "pid").open("w") as lock:
+        # The supervisor inherits the lock, and holds it for as long as it lives.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if os.fork() == 0:
+            print(os.getpid(), file=lock, flush=True)
+            os.setsid()
+            os.chdir(folder)
+            Path("socket").unlink(missing_ok=True)
+            with Path("log").open("w") as log:
+                for stream in (sys.stdout, sys.stderr):
+                    os.dup2(log.fileno(), stream.fileno())
+            asyncio.run(_supervise(public, _bubblewrap(folder, devices)))
+            sys.exit()
+    with suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=30) as probe:
+        if probe.recv(4) == b"SSH-":
+            return
+    _stop(folder)
+    raise OSError(f"the SSH server did not start: {(folder / 'log').read_text().strip()}")
+
+
+async def _supervise(public: socket.socket, command: list[str]) -> None:
+    with socket.create_server("socket", family=socket.AF_UNIX) as private:
+        sandbox = await asyncio.create_subprocess_exec(
+            *command, stdin=private.fileno(), env={}, **_unprivileged()
+        )
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sandbox.kill)
+    with closing(await asyncio.start_server(_relay, sock=public)):
+        await sandbox.wait()
+
+
+async def _relay(from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
+    with suppress(OSError), closing(to_client):
+        from_server, to_server = await asyncio.open_unix_connection("socket")
+        await asyncio.gather(_copy(from_client, to_server), _copy(from_server, to_client))
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError), closing(writer):
+        while data := await reader.read(2**16):
+            writer.write(data)
+            await writer.drain()
+
+
+def _supervisor(folder: Path) -> int | None:
+    """The process id of a lease's supervisor; None if it does not run."""
+    with suppress(FileNotFoundError), (folder / "pid").open() as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return int(lock.read())
+    return None
+
+
+def _stop(folder: Path) -> None:
+    if pid := _supervisor(folder):
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
+        with (folder / "pid").open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+
+
+if __name__ == "__main__":
+    main()

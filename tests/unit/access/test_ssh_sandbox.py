@@ -1,0 +1,126 @@
+"""The example hook, with OpenSSH's real server and client on this machine."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import psutil
+import pytest
+
+from rackstream.access.ssh_sandbox import gpu_devices
+from rackstream.domain.leases.ssh_key import parse_ssh_key
+from tests.support.reporting import standing_ports
+
+
+def run(*command, **options):
+    return subprocess.run(
+        command, capture_output=True, text=True, check=False, timeout=90, **options
+    )
+
+
+class Sandbox:
+    def __init__(self, folder):
+        self.folder = folder
+        (self.port,) = standing_ports(1)
+        for name in ("mira", "noah"):
+            run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", folder / name).check_returncode()
+
+    def key(self, name):
+        return parse_ssh_key((self.folder / f"{name}.pub").read_bytes())
+
+    def hook(self, action, name=None, **changes):
+        """Returns its error message."""
+        key = name and self.key(name).line
+        grant = {"leaseId": 1, "sshKey": key, "gpus": [], "host": f"node:{self.port}"} | changes
+        command = (sys.executable, "-m", "rackstream.access.ssh_sandbox", self.folder, action)
+        done = run(*command, input=json.dumps(grant))
+        assert bool(done.returncode) == bool(done.stderr)
+        return done.stderr
+
+    def ssh(self, name, command):
+        options = (
+            "BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "LogLevel=ERROR",
+            "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", f"Port={self.port}",
+            f"IdentityFile={self.folder / name}",
+        )  # fmt: skip
+        done = run(
+            "ssh", "-nF", "none", *(f"-o{one}" for one in options), "lessee@127.0.0.1", command
+        )
+        return done.stdout + done.stderr
+
+    def processes(self):
+        supervisor = psutil.Process(int((self.folder / "lease-1" / "pid").read_text()))
+        return supervisor.children(recursive=True)
+
+
+@pytest.fixture
+def sandbox():
+    if not all(map(shutil.which, ("bwrap", "ssh", "/usr/sbin/sshd"))):
+        pytest.skip("needs bubblewrap and OpenSSH")
+    probe = run("bwrap", "--unshare-all", "--ro-bind", "/", "/", "--proc", "/proc", "true")
+    if probe.returncode:
+        pytest.skip(f"this machine allows no sandboxes: {probe.stderr}")
+    # Not in pytest's folder, which `nobody` cannot enter.
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder).chmod(0o755)
+        found = Sandbox(Path(folder))
+        yield found
+        assert found.hook("close") == ""
+
+
+def test_open__with_a_key__admits_only_it_and_only_to_the_sandbox(sandbox):
+    assert sandbox.hook("open", "mira") == ""
+    assert sandbox.ssh("mira", "whoami; uname -n; ls /home /tmp").split() == [
+        "lessee", "lease-1", "/home:", "lessee", "/tmp:",
+    ]  # fmt: skip
+    assert sandbox.ssh("mira", "readlink /proc/self/ns/net").strip() != str(
+        Path("/proc/self/ns/net").readlink()
+    )
+    assert "Permission denied" in sandbox.ssh("noah", "true")
+    assert all(one.uids().real != 0 for one in sandbox.processes()[:1])
+    shown = run("ssh-keygen", "-lf", sandbox.folder / "mira.pub").stdout
+    assert sandbox.key("mira").fingerprint in shown.split()
+
+
+def test_open__another_key_then_none__shuts_out_the_old_one_and_keeps_files(sandbox):
+    sandbox.hook("open", "mira")
+    sandbox.ssh("mira", "echo weights > model")
+    sandbox.hook("open", "noah")
+    assert "Permission denied" in sandbox.ssh("mira", "true")
+    assert sandbox.ssh("noah", "cat model") == "weights\n"
+    sandbox.hook("open")
+    assert "Connection refused" in sandbox.ssh("noah", "true")
+
+
+def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox):
+    sandbox.hook("open", "mira")
+    sandbox.ssh("mira", "mkdir -m 0 private; nohup sleep 600 > out 2>&1 &")
+    assert sandbox.hook("open", "mira") == ""
+    (job,) = [one for one in sandbox.processes() if one.name() == "sleep"]
+    assert sandbox.hook("close") == ""
+    job.wait(30)
+    assert "Connection refused" in sandbox.ssh("mira", "true")
+    sandbox.hook("open", "noah")
+    assert sandbox.ssh("noah", "ls -a") == ".\n..\n"
+
+
+def test_open__port_missing_or_taken__fails_with_the_reason(sandbox):
+    assert "does not end with a port" in sandbox.hook("open", "mira", host="node")
+    with socket.create_server(("127.0.0.1", sandbox.port)):
+        assert "already in use" in sandbox.hook("open", "mira")
+
+
+def test_gpu_devices__one_of_two_leased__has_its_minor_number(tmp_path):
+    for bus, uuid, minor in (("0000:07:00.0", "GPU-a", 2), ("0000:48:00.0", "GPU-b", 0)):
+        (tmp_path / bus).mkdir()
+        text = f"Model: \t\t NVIDIA H100\nGPU UUID: \t {uuid}\nDevice Minor: \t {minor}\n"
+        (tmp_path / bus / "information").write_text(text)
+    assert gpu_devices(["GPU-a"], tmp_path) == ["/dev/nvidia2", "/dev/nvidiactl", "/dev/nvidia-uvm"]
+    with pytest.raises(ValueError, match="only 1 of the GPUs"):
+        gpu_devices(["GPU-a", "GPU-c"], tmp_path)
