@@ -55,6 +55,14 @@ def is_submitted(url: str, cluster_id: int) -> bool:
     return _fields(answer).get("gpusKnown") is not None
 
 
+def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
+    """A cluster's manifest in an epoch, as a reporter has it. Raises PeerUnavailable."""
+    answer = _request("GET", url, f"/v1/clusters/{cluster_id}/gpus?epoch={epoch}")
+    if not answer.is_success:
+        raise PeerUnavailable(host_of(url), _detail(answer))
+    return GpuSet.from_manifest(answer.content)
+
+
 def read(path: Path, cluster_id: int) -> GpuSet:
     """A cluster's manifest from a file. Raises InvalidInput, also if it is another cluster's."""
     try:

@@ -19,6 +19,7 @@ def exported() -> set[str]:
     metrics = Metrics()
     metrics.income(1, 5, 6)
     metrics.stuck(1, 5)
+    metrics.unsettled(1, 0)
     metrics.loan(1, "0x", 5)
     metrics.coverage(1, 2.5, 1.25)
     metrics.notices({(1, "0x"): 5})

@@ -1,0 +1,1 @@
+"""Offering, renting and settling GPUs."""

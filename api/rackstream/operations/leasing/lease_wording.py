@@ -1,0 +1,108 @@
+"""Offers and leases as lines for the terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.lease_contract import LeaseOffer
+from rackstream.domain.leases.delivery import assign_gpus
+from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
+from rackstream.domain.leases.ssh_key import parse_ssh_key
+from rackstream.errors import InvalidInput
+from rackstream.formatting import dollars, percent, utc
+from rackstream.market.lease_book import LeaseBook, PostedLeaseOffer
+from rackstream.operations.leasing.lease_desk import OFFER_ID_DIGITS
+from rackstream.operations.leasing.lease_refusals import hour_text
+from rackstream.types import BPS, Epoch
+
+
+def amount(usd6: int) -> str:
+    """Exact dollars, in cents where that is enough."""
+    return dollars(usd6, decimals=6 if usd6 % 10_000 else 2)
+
+
+def gpu_count(gpus: int) -> str:
+    return "1 GPU" if gpus == 1 else f"{gpus:,} GPUs"
+
+
+def period(from_epoch: int, until_epoch: int) -> str:
+    start = hour_text(from_epoch).removesuffix(" UTC")
+    return f"{start} to {hour_text(until_epoch)} ({until_epoch - from_epoch:,} h)"
+
+
+def short_id(posted: PostedLeaseOffer) -> str:
+    return posted.offer_id.hex()[:OFFER_ID_DIGITS]
+
+
+def offer_lines(posted: PostedLeaseOffer, now: int) -> Iterator[str]:
+    yield (
+        f"offer {short_id(posted)}: {posted.gpus_left:,} × {posted.gpu_model} of cluster"
+        f" {posted.offer.cluster_id} in {posted.region}"
+    )
+    yield from terms_lines(posted.offer._replace(from_epoch=posted.first_epoch(now)))
+
+
+def terms_lines(offer: LeaseOffer) -> Iterator[str]:
+    yield f"  price      {amount(offer.price_usd6_per_gpu_hour)} a GPU-hour"
+    hours = period(offer.from_epoch, offer.until_epoch)
+    yield f"  hours      {hours}, at least {offer.min_hours:,} h"
+    yield f"  early end  costs {percent(offer.end_fee_bps, BPS)} of the remaining rent"
+    yield f"  expires    {utc(offer.expires_at)}"
+    if offer.taker != ZERO_ADDRESS:
+        yield f"  only for   {offer.taker}"
+    if any(offer.terms_hash):
+        yield f"  terms      SHA-256 {offer.terms_hash.hex()}"
+
+
+def summary_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
+    yield (
+        f"lease {lease.lease_id}: {gpu_count(lease.gpus)} of cluster {lease.cluster_id} at"
+        f" {amount(lease.price_usd6_per_gpu_hour)} a GPU-hour, {lease.phase_in(now)}"
+    )
+    yield f"  hours      {period(lease.from_epoch, lease.until_epoch)}"
+    yield f"  holder     {lease.holder}"
+    first = max(now, lease.from_epoch)
+    if lease.covers(first):
+        placed, following = _placed(book, lease, first), Epoch(first + 1)
+        yield f"  placed     {placed}"
+        if lease.covers(following) and lease.placement_in(following) != lease.placement_in(first):
+            yield f"             from {hour_text(following)}: {_placed(book, lease, following)}"
+
+
+def detail_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
+    yield from summary_lines(book, lease, now)
+    yield f"  SSH key    {_key(lease)}"
+    yield (
+        f"  paid       {amount(lease.paid_usd6)} = {amount(lease.earned_usd6)} to the cluster"
+        f" + {amount(lease.refunded_usd6)} refunded + {amount(lease.held_usd6)} not settled"
+    )
+    for settlement in lease.settlements:
+        yield f"  settled    {settlement_line(settlement)}"
+    if end := lease.early_end:
+        yield f"  early end  {amount(end.refund_usd6)} refunded, fee {amount(end.fee_usd6)}"
+    if owed := book.owed_usd6.get(lease.holder):
+        yield f"  waiting    {amount(owed)} of the holder's refunds, which the stablecoin refused"
+
+
+def settlement_line(one: LeaseSettlement) -> str:
+    found = f"{one.missing_gpu_seconds:,} GPU-seconds missing" if one.is_stated else "overdue"
+    return (
+        f"{period(one.from_epoch, one.until_epoch)}: {found}, {amount(one.refund_usd6)} refunded,"
+        f" {amount(one.earned_usd6)} to the cluster"
+    )
+
+
+def _placed(book: LeaseBook, lease: GpuLease, epoch: Epoch) -> str:
+    placement = lease.placement_in(epoch)
+    if placement is None:
+        return "no GPUs; hours without GPUs are refunded"
+    gpus = assign_gpus(book.of_cluster(lease.cluster_id), epoch)[lease.lease_id]
+    return f"{len(gpus):,} of {gpu_count(lease.gpus)} at {placement.host}"
+
+
+def _key(lease: GpuLease) -> str:
+    try:
+        return parse_ssh_key(lease.ssh_key).fingerprint if lease.ssh_key else "none"
+    except InvalidInput as error:
+        return f"invalid: {error.message}"

@@ -1,0 +1,225 @@
+"""How the reader, the keeper, the gateway and a lessee's machine follow leases on a real chain."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import httpx
+import pytest
+from ape import chain
+
+from rackstream.access.access_watch import AccessWatch
+from rackstream.access.hook_runner import HookRunner
+from rackstream.chain.client import ChainClient
+from rackstream.chain.lease_contract import Leases
+from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
+from rackstream.domain.signing.codec import gpu_id_of
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.errors import ChainUnavailable
+from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
+from rackstream.keeper.lease_tasks import LeaseTaskFinder
+from rackstream.keeper.metrics import Metrics
+from rackstream.market.lease_reader import LeaseReader
+from tests.support.gpu_leases import NOAH, answer_of
+from tests.support.isolation import restored_chain
+from tests.support.scenario import USD, travel_to_epoch
+from tests.unit.gateway.test_fleet import fleet, order, served_model
+
+
+@pytest.fixture
+def wait():
+    with asyncio.Runner() as runner:
+        yield runner.run
+
+
+@pytest.fixture
+def client(wait):
+    client = ChainClient(str(chain.provider.http_uri), chain_id=31337)
+    yield client
+    wait(client.close())
+
+
+@pytest.fixture
+def lose_node(client, monkeypatch):
+    async def fail(*_):
+        raise ChainUnavailable(client.node.url, "down")
+
+    return lambda: monkeypatch.setattr(client, "block", fail)
+
+
+def ids(uuids):
+    return frozenset(map(gpu_id_of, uuids))
+
+
+def test_book__another_event_after_a_reorganisation__has_only_that(
+    wait, client, record, desk, customer
+):
+    reader = LeaseReader(client, record.deployment)
+    with restored_chain():
+        desk.contract.transferFrom(customer, NOAH, 1, sender=customer)
+        before = wait(reader.book())
+    desk.contract.setKey(1, b"key", sender=customer)
+    after = wait(reader.book()).lease(1)
+    assert (before.lease(1).holder, after.holder, after.ssh_key) == (NOAH, customer.address, b"key")
+
+
+def test_book__deployment_without_leases__is_empty_and_needs_no_node(
+    wait, client, record, lose_node
+):
+    lose_node()
+    assert wait(LeaseReader(client, replace(record.deployment, previews={})).book()).leases == {}
+
+
+# -- the keeper -----------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def keep(wait, client, record, desk, books, keeper):
+    """Sends what a keeper finds due; returns the kinds of the tasks."""
+    contract = Leases(client, desk.contract.address)
+    reporter, domain = (
+        Signer(bytes(books.group.keys[0].key)),
+        leases_domain(31337, contract.address),
+    )
+
+    def answer(request):
+        if request.url.host == "silent":
+            return httpx.Response(503)
+        first = desk.contract.lease(1).settledUntilEpoch
+        statement = LeaseStatement(1, first, int(request.url.params["until"]), 3_600)
+        return httpx.Response(200, json=answer_of(reporter, statement, domain))
+
+    def work(urls=("http://reporter",), least_usd6=5 * USD):
+        finder = LeaseTaskFinder(
+            contract,
+            record.deployment,
+            http=httpx.AsyncClient(transport=httpx.MockTransport(answer)),
+            reporter_urls=urls,
+            account=keeper.address,
+            metrics=Metrics(),
+            every_hours=3,
+            least_usd6=least_usd6,
+        )
+        wait(finder.look())
+        calls = [task.call for task in wait(finder.due())]
+        for call in calls:
+            keeper.transfer(call.to, 0, data=call.data)
+        assert wait(finder.due()) == []
+        return [call.purpose.partition("/")[0] for call in calls]
+
+    return work
+
+
+def test_due__hours_become_final__settles_when_they_are_enough(keep, books, lease):
+    travel_to_epoch(lease.from_epoch + 3)
+    for hour in range(3):
+        books.report(hour, 0)
+    assert keep() == []
+    books.report(3, 0)
+    assert keep(least_usd6=14 * USD) == []
+    assert [keep(), keep(), keep()] == [["settle-lease"], ["pass-rent"], []]
+    assert books.state.received == 11 * USD
+
+
+def test_due__overdue_hours__count_as_delivered_only_after_asking(keep, desk, books, lease):
+    travel_to_epoch(lease.from_epoch + 14 * 24)
+    for hour in range(2):
+        books.report(hour, 0)
+    assert keep(["http://silent"]) == []
+    travel_to_epoch(lease.from_epoch + 14 * 24 + 1)
+    assert keep([]) == []
+    with restored_chain():
+        assert keep() == ["settle-lease"]
+    assert keep(["http://silent"]) == ["settle-overdue"]
+    assert desk.book().due_usd6(1) == desk.contract.dueUsd6(1) == 4_400_000
+
+
+def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
+    keep, desk, customer, deployer, issuer
+):
+    coin = desk.system.stablecoin
+    before = coin.balanceOf(customer)
+    coin.blacklist(customer, sender=deployer)
+    desk.system.registry.retire(1, sender=issuer)
+    assert [keep(), keep()] == [["end-lease"], []]
+    coin.unBlacklist(customer, sender=deployer)
+    assert [keep(), keep()] == [["lease-refund"], []]
+    assert coin.balanceOf(customer) == before + 440 * USD
+
+
+# -- the gateway ----------------------------------------------------------------------------------
+
+
+def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a_node(
+    wait, client, record, desk, lease, operator, lose_node
+):
+    leased, free = served_model("leased"), served_model("free")
+    leased.upstream.gpu_ids, free.upstream.gpu_ids = ids("bc"), ids("d")
+    both = fleet(leased, free)
+    monitor = LeaseMonitor(both, client, record.deployment)
+    desk.place(1, ids("ab"), "node", operator)
+    begin, end = epoch_start(lease.from_epoch) - DRAIN_SECONDS, epoch_start(lease.until_epoch)
+    wait(monitor.refresh(begin - 1))
+    assert order(both) == ["leased", "free"]
+    lose_node()
+    free.upstream.in_flight = 5
+    for now, sold in ((begin, ["free"]), (end - 1, ["free"]), (end, ["leased", "free"])):
+        with pytest.raises(ChainUnavailable):
+            wait(monitor.refresh(now))
+        assert (order(both), both.load_bps(1)) == (sold, 5_000 // len(sold))
+
+
+def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
+    wait, client, record, desk, posted, lease, operator, customer
+):
+    old = served_model("old")
+    monitor = LeaseMonitor(fleet(old), client, record.deployment)
+    desk.place(1, ids("ab"), "node", operator)
+    wait(monitor.refresh(epoch_start(lease.from_epoch)))
+    assert (old.upstream.is_leased, monitor.uncertain) == (False, [1])
+    rest = desk.post(posted.offer._replace(salt=1), operator)
+    desk.rent(rest, 6, lease.from_epoch, lease.until_epoch, customer)
+    desk.place(2, ids("cdefgh"), "node", operator)
+    wait(monitor.refresh(epoch_start(lease.from_epoch)))
+    assert (old.upstream.is_leased, monitor.uncertain) == (True, [])
+
+
+# -- a lessee's machine ---------------------------------------------------------------------------
+
+
+@pytest.fixture
+def admitted(wait, client, record, desk, operator, tmp_path):
+    """The holders that a machine admits in an hour, after a restart."""
+    desk.place(1, ids("ab"), "node", operator)
+
+    def look(epoch, confirmations=0):
+        hook = HookRunner(["true"], tmp_path / "state", 60)
+        watch = AccessWatch(
+            client, record.deployment, hook, cluster_id=1, uuids="a", confirmations=confirmations
+        )
+        wait(watch.look(epoch_start(epoch)))
+        return [grant.holder for grant in hook.opened.values()]
+
+    return look
+
+
+def test_look__resale__counts_once_confirmed_and_an_older_block_does_not_undo_it(
+    admitted, desk, lease, customer
+):
+    desk.transfer(1, NOAH, customer)
+    holders = [admitted(lease.from_epoch, confirmations) for confirmations in (1, 0, 1)]
+    assert holders == [[customer.address], [NOAH], [NOAH]]
+
+
+def test_look__no_node__closes_at_the_end_and_not_before(admitted, lease, lose_node):
+    admitted(lease.from_epoch)
+    lose_node()
+    assert [admitted(lease.until_epoch - 1), admitted(lease.until_epoch)] == [[lease.holder], []]
+
+
+def test_look__cluster_retired__closes_after_its_last_hour(admitted, desk, lease, issuer):
+    travel_to_epoch(lease.from_epoch)
+    desk.system.registry.retire(1, sender=issuer)
+    assert [admitted(lease.from_epoch), admitted(lease.from_epoch + 1)] == [[lease.holder], []]
