@@ -4,7 +4,8 @@ All data is read from the chain.
 - GPU time comes from Final reports, in the oracle's events. Reporters serve the samples behind them
   with proofs.
 - Income is what customers paid for the cluster, including fee and royalties, in the hour in which
-  it was collected, or settled by x402 and used. `payers.py` finds the payers.
+  it was collected, or settled by x402 and used. `payers.py` finds the payers, and
+  `rent_payers.py` those of leases.
 - Related parties are the accounts declared for that hour
   (`contracts/registry/interfaces/IRelatedParties.sol`).
 """
@@ -17,6 +18,7 @@ from itertools import chain
 from typing import Final
 
 from rackstream.audit.payers import PayersReader
+from rackstream.audit.rent_payers import RentPayersReader
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import (
     ClusterRegistry,
@@ -29,6 +31,7 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
+from rackstream.chain.lease_contract import leases_record
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.revenue_audit import AuditedHour, Payment, Relation, hours_of
@@ -54,6 +57,10 @@ class RevenueAuditor(EventReader):
         self._payments = InferencePayments(client, deployment.address_of("InferencePayments"))
         self._related = RelatedParties(client, deployment.address_of("RelatedParties"))
         self._payers = PayersReader(client, deployment, self._payments, cluster_id)
+        leases = leases_record(deployment)
+        self._rent = None if leases is None else RentPayersReader(client, leases, cluster_id)
+        # What these contracts pass to the waterfall is counted with its real payers.
+        self._forwarders = {self._payments.address, *([leases.address] if leases else [])}
         self._blocks = {name: record.block for name, record in deployment.contracts.items()}
 
     async def hours(
@@ -114,22 +121,25 @@ class RevenueAuditor(EventReader):
         }
 
     async def _paid(self, since: int, to: int, most: int | None) -> list[Payment]:
-        """The payments for the cluster in these blocks: first inference, then other income."""
+        """The payments for the cluster in these blocks: inference, rent, then other income."""
         allocated = await self._list_cluster_events(self._payments, ("IncomeAllocated",), since, to)
         received = [
             event
             for event in await self._list_cluster_events(
                 self._waterfall, ("IncomeReceived",), since, to
             )
-            if event.fields["payer"] != self._payments.address
+            if event.fields["payer"] not in self._forwarders
         ]
-        if most is not None and len(allocated) + len(received) > most:
-            raise Oversized("payments in these hours", len(allocated) + len(received), most)
+        earnings = await self._rent.earnings(since, to) if self._rent else []
+        count = len(allocated) + len(earnings) + len(received)
+        if most is not None and count > most:
+            raise Oversized("payments in these hours", count, most)
         inference = await map_concurrently(
             lambda event: self._allocated(event, to), allocated, PARALLEL
         )
+        rent = await self._rent.payments(earnings) if self._rent else []
         others = await map_concurrently(self._received, received, PARALLEL)
-        return [*chain.from_iterable(inference), *others]
+        return [*chain.from_iterable(inference), *rent, *others]
 
     async def _allocated(self, event: DecodedEvent, to: int) -> list[Payment]:
         epoch, amount = await self._epoch(event), event.fields["amountUsd6"]

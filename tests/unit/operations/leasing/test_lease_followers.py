@@ -1,4 +1,4 @@
-"""How the reader, the keeper, the gateway and a lessee's machine follow leases on a real chain."""
+"""How reader, audit, keeper, gateway and a lessee's machine follow leases on a real chain."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonit
 from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics
 from rackstream.market.lease_reader import LeaseReader
+from rackstream.operations.console.revenue_audit import read_hours
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
 from tests.support.scenario import USD, travel_to_epoch
@@ -70,6 +71,23 @@ def test_book__deployment_without_leases__is_empty_and_needs_no_node(
 ):
     lose_node()
     assert wait(LeaseReader(client, replace(record.deployment, previews={})).book()).leases == {}
+
+
+def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
+    record, desk, lease, customer, holder, issuer
+):
+    desk.system.related.declare(1, customer, lease.from_epoch - 1, b"\x44" * 32, sender=issuer)
+    travel_to_epoch(lease.from_epoch)
+    desk.transfer(1, holder.address, customer)
+    desk.end(1, holder)
+    travel_to_epoch(lease.from_epoch + 15 * 24)
+    desk.settle_overdue(1, holder)
+    desk.pass_rent(1, holder)
+    paid = [one for one in read_hours(record, 1, 16 * 24) if one.paid_usd6]
+    assert [(one.paid_usd6, one.related_usd6) for one in paid] == [
+        (4_400_000,) * 2,
+        (54_450_000,) * 2,
+    ]
 
 
 # -- the keeper -----------------------------------------------------------------------------------

@@ -1,0 +1,63 @@
+"""Finds who paid a cluster's rent. The waterfall only knows the Leases contract as its payer.
+
+Rent counts when it is settled, and a fee when the lease is ended. Both were paid by the account
+that rented the lease, whoever holds it by then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.deployments import ContractRecord
+from rackstream.chain.event_reader import EventReader
+from rackstream.chain.lease_contract import Leases
+from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.domain.signing.eip712 import word
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.types import Address, ClusterId
+
+
+class RentPayersReader(EventReader):
+    """Reads one cluster's rent, for one query."""
+
+    def __init__(self, client: ChainClient, leases: ContractRecord, cluster_id: ClusterId) -> None:
+        super().__init__(client)
+        self._leases = Leases(client, leases.address)
+        self._start = leases.block
+        self._indexed = (None, word(cluster_id))
+
+    async def earnings(self, since: int, to: int) -> list[DecodedEvent]:
+        """The events by which the cluster earned something in these blocks, oldest first."""
+        start = max(since, self._start)
+        events = await self._events(self._leases, ("Settled", "Ended"), start, to, *self._indexed)
+        return [event for event in events if _earned_usd6(event)]
+
+    async def payments(self, earnings: Sequence[DecodedEvent]) -> list[Payment]:
+        """One payment for each of these events."""
+        lessees = await self._lessees(earnings) if earnings else {}
+        return [
+            Payment(
+                epoch_at(event.log.time or await self._block_time(event.log.block_number)),
+                lessees.get(event.fields["leaseId"]),
+                _earned_usd6(event),
+            )
+            for event in earnings
+        ]
+
+    async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
+        """Reads back only as far as the oldest of their leases."""
+        oldest = min(event.fields["leaseId"] for event in earnings)
+        lessees = {}
+        async for rented in self._events_newest_first(
+            self._leases, ("Rented",), self._start, earnings[-1].log.block_number, *self._indexed
+        ):
+            lessees[rented.fields["leaseId"]] = rented.fields["lessee"]
+            if oldest in lessees:
+                break
+        return lessees
+
+
+def _earned_usd6(event: DecodedEvent) -> int:
+    return int(event.fields["earnedUsd6" if event.name == "Settled" else "feeUsd6"])
