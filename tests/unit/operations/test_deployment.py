@@ -78,6 +78,7 @@ def addresses(system: System) -> list[str]:
         system.payments,
         system.settler,
         system.related,
+        system.offering,
     )
     return [contract.address for contract in contracts]
 

@@ -47,6 +47,7 @@ KEYS = [
     "InferencePayments",
     "X402Settler",
     "RelatedParties",
+    "Offering",
 ]
 OTHER_HASH = "0x" + "ee" * 32
 
@@ -291,8 +292,8 @@ def test_roll_out__died_at_the_record_of_a_contract__is_continued(
     assert list(record.contracts()) == KEYS
     assert record.addresses()[key] == last
     assert record.findings() == []
-    # Nothing was deployed twice. The last contract is the Offering.
-    assert len(_contracts_created_by(deployer)) - before == len(KEYS) + 1
+    # Nothing was deployed twice.
+    assert len(_contracts_created_by(deployer)) - before == len(KEYS) + len(record.deployment.previews)
     found = [line for line in lines if line.startswith(f"{key}: created by an interrupted run")]
     assert bool(found) == (moment == "before")
 
