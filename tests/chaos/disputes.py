@@ -14,9 +14,9 @@ from typing import Any, ClassVar, Final
 from ape import accounts
 
 from rackstream.localnet import dev_accounts
-from rackstream.operations import disputes
-from rackstream.operations.disputes import DisputeState
-from rackstream.operations.posted_reports import ClusterEpoch
+from rackstream.operations.reporting import disputes
+from rackstream.operations.reporting.disputes import DisputeState
+from rackstream.operations.reporting.posted_reports import ClusterEpoch
 from rackstream.types import ClusterId
 from tests.chaos.fault import Fault, Replaying
 from tests.chaos.registry import Act

@@ -18,8 +18,8 @@ from rackstream.localnet import dev_accounts, reporter_setup
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations import reporters
 from rackstream.operations.deployment.system import instance
+from rackstream.operations.reporting import reporters
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.reporting import World
 

@@ -25,11 +25,11 @@ from rackstream.domain.telemetry.samples import SampleSet
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations import disputes, report_verification
 from rackstream.operations.deployment.system import instance
-from rackstream.operations.disputes import DisputeState
-from rackstream.operations.posted_reports import ClusterEpoch
-from rackstream.operations.report_verification import Check
+from rackstream.operations.reporting import disputes, report_verification
+from rackstream.operations.reporting.disputes import DisputeState
+from rackstream.operations.reporting.posted_reports import ClusterEpoch
+from rackstream.operations.reporting.report_verification import Check
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, Epoch
 from tests.support.reporting import (

@@ -14,9 +14,9 @@ from rackstream.chain import deployments
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import InvalidInput, NotFound
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations import report_verification
 from rackstream.operations.deployment.system import instance
-from rackstream.operations.report_verification import Check
+from rackstream.operations.reporting import report_verification
+from rackstream.operations.reporting.report_verification import Check
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.reporting import (

@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from rackstream.domain.signing.signatures import Signer
 from rackstream.localnet.dev_accounts import Account
 from rackstream.operations.deployment.system import System
-from rackstream.operations.reporters import possession, read_operator, register, schedule
+from rackstream.operations.reporting.reporters import possession, read_operator, register, schedule
 
 
 def account_of(account: Account) -> AccountAPI:

@@ -17,7 +17,7 @@ from rich.console import Console
 
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.signing.signatures import Signer
-from rackstream.operations import clusters, income, payments, reporters
+from rackstream.operations import clusters, income, payments
 from rackstream.operations.console import views
 from rackstream.operations.console.investor_verbs import InvestorConsole
 from rackstream.operations.console.status import show
@@ -26,7 +26,8 @@ from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import holders_by_role
 from rackstream.operations.deployment.system import System, deploy_share
 from rackstream.operations.lifecycle import retirement
-from rackstream.operations.reporters import next_step
+from rackstream.operations.reporting import reporters
+from rackstream.operations.reporting.reporters import next_step
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.reporters import BOND

@@ -8,9 +8,9 @@ import pytest
 
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import Incoherent, InvalidInput, NotFound, OutOfRange, ReportNotFound
-from rackstream.operations import disputes, posted_reports, report_verification
-from rackstream.operations.disputes import DisputeState
-from rackstream.operations.posted_reports import ClusterEpoch
+from rackstream.operations.reporting import disputes, posted_reports, report_verification
+from rackstream.operations.reporting.disputes import DisputeState
+from rackstream.operations.reporting.posted_reports import ClusterEpoch
 from tests.support.court import Court
 from tests.support.reporters import key_of
 from tests.support.scenario import USD, travel_to

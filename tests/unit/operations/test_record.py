@@ -293,7 +293,9 @@ def test_roll_out__died_at_the_record_of_a_contract__is_continued(
     assert record.addresses()[key] == last
     assert record.findings() == []
     # Nothing was deployed twice.
-    assert len(_contracts_created_by(deployer)) - before == len(KEYS) + len(record.deployment.previews)
+    assert len(_contracts_created_by(deployer)) - before == len(KEYS) + len(
+        record.deployment.previews
+    )
     found = [line for line in lines if line.startswith(f"{key}: created by an interrupted run")]
     assert bool(found) == (moment == "before")
 

@@ -14,8 +14,8 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import InvalidInput
 from rackstream.localnet import dev_accounts, reporter_setup
-from rackstream.operations import disputes, reporters
 from rackstream.operations.deployment.system import System
+from rackstream.operations.reporting import disputes, reporters
 from tests.support.oracle import Figures
 from tests.support.reporters import BOND, Operators, key_of
 from tests.support.scenario import USD, travel_to

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from rackstream.operations import disputes, report_verification
+from rackstream.operations.reporting import disputes, report_verification
 from tests.support.court import Court
 from tests.support.oracle import Figures
 

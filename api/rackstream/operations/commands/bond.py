@@ -26,7 +26,7 @@ def cli(
     account: str | None, add: int | None, leave: bool, withdraw: bool, deployments: Path | None
 ) -> None:
     """Add to a reporter operator's bond or withdraw it. Without an option: show it."""
-    from rackstream.operations import reporters
+    from rackstream.operations.reporting import reporters
 
     if (add is not None) + leave + withdraw > 1:
         raise click.UsageError("--add, --leave and --withdraw exclude each other")

@@ -68,8 +68,8 @@ def cli(
     Figures can be disputed until their dispute window ends.
     """
     from rackstream.formatting import exact_dollars
-    from rackstream.operations import disputes, reporters
-    from rackstream.operations.posted_reports import ClusterEpoch
+    from rackstream.operations.reporting import disputes, reporters
+    from rackstream.operations.reporting.posted_reports import ClusterEpoch
 
     if sum(one is not None for one in (statement, refute, evidence, pay)) != 1:
         raise click.UsageError(

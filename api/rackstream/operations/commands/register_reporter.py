@@ -34,7 +34,7 @@ def cli(
     set. Otherwise anybody can activate it a day later: `rackstream run set_reporters --activate`.
     """
     from rackstream.domain.signing.codec import parse_hex
-    from rackstream.operations import reporters
+    from rackstream.operations.reporting import reporters
 
     operator = signer(account)
     system = open_record(deployments).system()

@@ -41,7 +41,7 @@ def cli(
     OPERATORS are the accounts of registered operators, in the order in which their reporters
     propose reports. Anybody can activate the set a day later, the first set at once (--activate).
     """
-    from rackstream.operations import reporters
+    from rackstream.operations.reporting import reporters
 
     if activate + withdraw + bool(operators) > 1:
         raise click.UsageError("OPERATORS, --activate and --withdraw exclude each other")

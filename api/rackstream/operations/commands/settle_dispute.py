@@ -44,8 +44,8 @@ def cli(
 ) -> None:
     """Settle a dispute of posted figures, or collect penalties. Without an option: show it."""
     from rackstream.formatting import exact_dollars
-    from rackstream.operations import disputes
-    from rackstream.operations.posted_reports import ClusterEpoch
+    from rackstream.operations.reporting import disputes
+    from rackstream.operations.reporting.posted_reports import ClusterEpoch
 
     if stand + (figures is not None) + lapse + penalise > 1:
         raise click.UsageError("--stand, --figures, --lapse and --penalise exclude each other")

@@ -34,7 +34,7 @@ def cli(
 
     Exit status 1 if they differ.
     """
-    from rackstream.operations import report_verification
+    from rackstream.operations.reporting import report_verification
 
     if gpu is None and at_ms is not None:
         raise click.UsageError("--at-ms needs --gpu")

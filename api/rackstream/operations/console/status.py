@@ -13,7 +13,7 @@ from rackstream.operations.console.tables import numbers, table_of
 from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Finding, OtherLocalChain, Record
 from rackstream.operations.deployment.role_holders import holders_by_role
-from rackstream.operations.reporters import next_step
+from rackstream.operations.reporting.reporters import next_step
 
 
 def show(record: Record, output: Console | None = None) -> bool:

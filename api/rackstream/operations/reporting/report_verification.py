@@ -22,9 +22,9 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import InvalidInput, Malformed, NotFound, reason_of
 from rackstream.formatting import percent
-from rackstream.operations import posted_reports
 from rackstream.operations.deployment.system import System
 from rackstream.operations.events import newest_first
+from rackstream.operations.reporting import posted_reports
 from rackstream.types import UINT32_MAX, UINT256_MAX, Digest
 
 ZERO_ADDRESS = "0x" + "00" * 20

@@ -15,12 +15,12 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import InvalidInput, Malformed, NotFound, UnknownGpu
 from rackstream.formatting import dollars, utc
-from rackstream.operations import posted_reports, report_verification
 from rackstream.operations.deployment.network import newest_time
 from rackstream.operations.deployment.system import System
 from rackstream.operations.events import PastEvent, events_of, newest_first
-from rackstream.operations.posted_reports import FIELDS, ClusterEpoch, describe_figures
-from rackstream.operations.reporters import contract_form
+from rackstream.operations.reporting import posted_reports, report_verification
+from rackstream.operations.reporting.posted_reports import FIELDS, ClusterEpoch, describe_figures
+from rackstream.operations.reporting.reporters import contract_form
 from rackstream.types import UINT32_MAX, Digest, GpuId
 
 

@@ -1,0 +1,1 @@
+"""Reporters, disputes of their figures, and checks of their answers."""
