@@ -250,6 +250,9 @@ def _apply(cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent) -> Itera
             expected = replay.next_reserve_epoch(event.time) if cluster.is_open else None
             cluster.is_open = True
             terms = replay.terms_at(replay.first_epoch if expected is None else expected)
+            if fields["specEpoch"] <= epoch_at(event.time) < terms.from_epoch:
+                # Only release 0.1.0 applies a specification before its epoch has begun.
+                terms = replay.terms_at(epoch_at(event.time))
             yield Finding(
                 Section.WATERFALL,
                 f"cluster {cluster_id}, specification applied at {utc(event.time)}",
