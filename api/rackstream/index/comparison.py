@@ -96,6 +96,9 @@ class IndexComparison:
             return True
         indexed = await self._indexed(account, position)
         reported = await self._reported(account, addresses, position.number)
+        if reported.earned != indexed.earned:
+            # While Anvil mines a block, it answers for the one before with the new block's time.
+            reported = await self._reported(account, addresses, position.number)
         if await self._store.position() != position:
             # The account may have changed in between; it will be compared again.
             self._recent.append(account)

@@ -81,7 +81,11 @@ class StatementReader(EventReader):
             family = _wallets_of(holder, events)
             wallets |= family
             await self._replay(history, family, events, to)
-            await self._compare(contract, history, family, events, to)
+            try:
+                await self._compare(contract, history, family, events, to)
+            except MissingEvents:
+                # While Anvil mines a block, it answers for the one before with the new one's time.
+                await self._compare(contract, history, family, events, to)
             earned += history.days()
             paid += await self._payments(share, family, events, year, to)
         loans = list[list[Payout]]()

@@ -7,12 +7,13 @@ or a changed figure, however small.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from rackstream.audit.checks.event_stream import EventStream, TimedEvent
-from rackstream.audit.checks.finding import Finding, Line, Place, Section, Unit
+from rackstream.audit.checks.finding import Finding, Line, Outcome, Place, Section, Unit
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, Contract
 from rackstream.chain.deployments import Deployment
@@ -24,6 +25,9 @@ from rackstream.domain.revenue.stream_attribution import Earner
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 8
+
+_MINING_SECONDS: Final = 0.5
+"""While Anvil mines a block, it answers for the one before with the new block's time."""
 
 _GROUP: Final = 500
 """Holders whose state is read before their findings are returned."""
@@ -68,12 +72,18 @@ class HolderCheck:
             yield await self._share(share)
             earners = list(share.places)
             for start in range(0, len(earners), _GROUP):
-                for finding in await map_concurrently(
-                    lambda one, share=share: self._earner(share, one),  # type: ignore[misc]
-                    earners[start : start + _GROUP],
-                    _PARALLEL,
-                ):
+                for finding in await self._group(share, earners[start : start + _GROUP]):
                     yield finding
+
+    async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
+        """Compare these earners. A difference counts if the node repeats it a moment later."""
+        found = await map_concurrently(lambda one: self._earner(share, one), earners, _PARALLEL)
+        different = [at for at, one in enumerate(found) if one.outcome is Outcome.DIFFERS]
+        if different:
+            await asyncio.sleep(_MINING_SECONDS)
+        for at in different:
+            found[at] = await self._earner(share, earners[at])
+        return found
 
     async def _share(self, share: _Share) -> Finding:
         block = self._to.number
