@@ -52,7 +52,7 @@ def main() -> int:
         metavar="URL",
         action="append",
         default=[],
-        help="download the published batches of receipts from this gateway; repeatable",
+        help="check this gateway's models and its published batches of receipts; repeatable",
     )
     parser.add_argument(
         "--receipts",

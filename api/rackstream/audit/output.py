@@ -15,6 +15,7 @@ _WORDS: Final = {
     Section.WATERFALL: "distributions, from payments, reports and specifications",
     Section.HOLDERS: "holders' shares and income, from the shares' events",
     Section.RECEIPTS: "collected payments, from vouchers and receipts",
+    Section.MODELS: "served models, from their owners' statements",
 }
 _LISTED: Final = 5
 """Unchecked findings with the same reason that are listed one by one."""

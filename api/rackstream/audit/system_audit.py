@@ -15,6 +15,7 @@ from typing import Any
 
 from rackstream.audit.checks.finding import Finding, Outcome, Place, Section
 from rackstream.audit.checks.holders import HolderCheck
+from rackstream.audit.checks.models import ModelCheck
 from rackstream.audit.checks.receipt_source import ReceiptSource
 from rackstream.audit.checks.receipts import ReceiptCheck
 from rackstream.audit.checks.reports import ReportCheck
@@ -110,6 +111,7 @@ class SystemAudit:
         # First those that read contract state: nodes soon delete that of older blocks.
         for section, findings in (
             (Section.HOLDERS, HolderCheck(*common).findings()),
+            (Section.MODELS, ModelCheck(*common, self._receipts).findings()),
             (Section.WATERFALL, WaterfallCheck(*common).findings()),
             (Section.RECEIPTS, ReceiptCheck(*common, self._receipts).findings()),
             (Section.REPORTS, reports.findings()),

@@ -155,7 +155,7 @@ class Gateway:
             first_byte_seconds=config.first_byte_seconds,
             idle_seconds=config.idle_seconds,
         )
-        self._model_info = ModelInfo(config.fleet, self._upstreams)
+        self.model_info = ModelInfo(config.fleet, self._upstreams)
         domain = payments_domain(chain_id, payments.address)
         self._gateway_domain = gateway_domain(chain_id, payments.address)
         self._contract_accounts = ContractAccounts(client)
@@ -173,7 +173,7 @@ class Gateway:
             clock=config.clock,
             gateway=self.address,
             metrics=self.metrics,
-            model_info=self._model_info,
+            model_info=self.model_info,
             default_max_tokens=config.default_max_tokens,
         )
         self._minimum_amounts = MinimumAmounts(
@@ -291,7 +291,7 @@ class Gateway:
                     "accounts": lambda: self.accounts.run(self._config.poll_seconds),
                     "standings": self._cluster_monitor.run,
                     "leases": lambda: self._lease_monitor.run(self._config.clock),
-                    "models": self._model_info.run,
+                    "models": self.model_info.run,
                     "collect": self._collector.run,
                     "settle": self._batch_settler.run,
                     "refund": self._refund_sender.run,

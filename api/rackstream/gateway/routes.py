@@ -109,6 +109,7 @@ async def post_embeddings(request: Request) -> Response:
 async def get_models(request: Request) -> dict[str, Any]:
     """Prices are integers in 10⁻⁶ dollars per million tokens. Each cluster lists its current price
     and the operator's signed quote, whose floor and ceiling bound the price as the load changes.
+    For a model with a statement, `reportedWeights` is the digest that the cluster's server reports.
     """
     gateway = gateway_of(request)
     return {"object": "list", "data": [_model(gateway, model) for model in gateway.fleet.models]}
@@ -172,9 +173,11 @@ def _model(gateway: Gateway, model: str) -> dict[str, Any]:
                 "isLive": health is not None and health.is_live,
                 "isLeased": served.upstream.is_leased,
                 "quote": served.signed.to_json(),
+                "reportedWeights": None if weights is None else weights.to_json(),
             }
             for served in served_models
             for price in [served.quote.price_at(gateway.fleet.load_bps(served.cluster_id))]
+            for weights in [gateway.model_info.weights(served)]
             for health in [gateway.fleet.health.get(served.cluster_id)]
         ],
     }

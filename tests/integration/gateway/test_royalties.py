@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterator
+from contextlib import AsyncExitStack
 from fractions import Fraction
 from typing import Any
 
 import httpx
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
 
+from rackstream.audit.checks.finding import Outcome
+from rackstream.audit.checks.models import ModelCheck
+from rackstream.audit.checks.receipt_source import ReceiptSource
+from rackstream.audit.system_audit import receipt_domain
+from rackstream.chain.client import ChainClient
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
@@ -24,6 +33,7 @@ from tests.integration.gateway.test_trace import ask, follow
 from tests.support.receipts import amount_in
 from tests.support.reporting import CLUSTER, Stage
 from tests.support.selling import MODEL, MODEL_OWNER, OPERATOR, USD, Shop, quote, until
+from tests.unit.gateway.test_weights import FILE, OTHER, REVISION, shown
 
 ROYALTY_BPS = 733
 
@@ -127,3 +137,71 @@ def test_statement__of_the_registered_owner__is_served_and_a_false_one_prevents_
         gateway.stop()
         shop.fleet.write_text(fleet)
         gateway.start()
+
+
+def _server_with(answers: dict[str, object]) -> TestServer:
+    async def answer(request: web.Request) -> web.Response:
+        found = answers.get(request.path)
+        return web.json_response(found, status=404 if found is None else 200)
+
+    app = web.Application()
+    app.router.add_route("*", "/{path:.*}", answer)
+    return TestServer(app)
+
+
+async def _audited(shop: Shop, url: str) -> list[Outcome]:
+    client = ChainClient(shop.anvil.url, chain_id=LOCAL_CHAIN_ID)
+    source = ReceiptSource(receipt_domain(shop.deployment), [url])
+    try:
+        check = ModelCheck(client, shop.deployment, [CLUSTER], await client.block(), source)
+        return [one.outcome async for one in check.findings()]
+    finally:
+        await source.close()
+        await client.close()
+
+
+async def test_audit__weights_that_servers_report__are_compared_with_the_statement(
+    shop: Shop,
+) -> None:
+    gateway, before = shop.gateway, shop.fleet.read_text()
+    fleet = json.loads(before)
+    fleet["statements"] = [stated(shop, files=["0x" + FILE], revision=REVISION)]
+
+    def has_asked() -> bool:
+        servers = httpx.get(f"{gateway.url}/v1/models/{MODEL}").json()["clusters"]
+        return all(one["reportedWeights"] for one in servers[1:])
+
+    gateway.stop()
+    try:
+        async with AsyncExitStack() as servers:
+            for answers in (shown(FILE), {"/info": {"model_sha": REVISION}}, shown(OTHER)):
+                server = await servers.enter_async_context(_server_with(answers))
+                fleet["upstreams"].append(fleet["upstreams"][0] | {"url": str(server.make_url(""))})
+            shop.fleet.write_text(json.dumps(fleet))
+            await asyncio.to_thread(gateway.start)
+            await asyncio.to_thread(until, has_asked, "the servers' weights")
+
+            statement, *weights = await _audited(shop, gateway.url)
+    finally:
+        gateway.stop()
+        shop.fleet.write_text(before)
+        gateway.start()
+
+    assert statement is Outcome.AGREES
+    assert weights == [Outcome.UNCHECKED, Outcome.AGREES, Outcome.AGREES, Outcome.DIFFERS]
+
+
+async def test_audit__false_or_missing_statement__does_not_agree(shop: Shop) -> None:
+    async with httpx.AsyncClient() as http:
+        model = (await http.get(f"{shop.gateway.url}/v1/models/{MODEL}")).json()
+    path = f"/v1/models/{MODEL}/statement"
+    listed = {"data": [model | {"statement": path}]}
+    for models, statement, outcome in (
+        (listed, stated(shop) | {"licence": "changed"}, Outcome.DIFFERS),
+        (listed, stated(shop, weightsHash="0x" + "0e" * 32), Outcome.DIFFERS),
+        (listed, stated(shop, name="unregistered"), Outcome.DIFFERS),
+        (listed, None, Outcome.UNCHECKED),
+        ("no list", None, Outcome.UNCHECKED),
+    ):
+        async with _server_with({"/v1/models": models, path: statement}) as server:
+            assert await _audited(shop, str(server.make_url(""))) == [outcome]

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +22,8 @@ from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.audit.system_audit import AuditResult, SystemAudit
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
-from rackstream.chain.views import Block, Log
+from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.views import AccountState, Block, Log
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import EventsUnavailable, NotFound
@@ -279,7 +281,7 @@ async def test_run__node_without_old_events__lists_each_section_with_the_reason(
         result = await SystemAudit(client, deployment_of(scenario.system)).run()
     finally:
         await client.close()
-    assert {one.section for one in result.of(Outcome.UNCHECKED)} == set(Section)
+    assert {one.section for one in result.of(Outcome.UNCHECKED)} == set(Section) - {Section.MODELS}
     assert len(result.findings) == len(Section)
     assert all("history pruned" in one.reason for one in result.findings)
     assert all("RACKSTREAM_RPC_URL" in one.remedy for one in result.findings)
@@ -315,3 +317,20 @@ async def test_sample_source__wrong_answers__are_not_kept_and_the_next_reporter_
     assert await read("wrong") == b"{}"
     assert await read("login", "wrong", "right") == right
     assert await read() == right
+
+
+async def test_run__node_answers_once_with_a_later_time__agrees(
+    books: Books, scenario: Scenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    exact, errors = ClusterShare.account_state, [1 << 80]
+
+    async def late(share: ClusterShare, owner: Address, *, block: int) -> AccountState:
+        state = await exact(share, owner, block=block)
+        return replace(state, earned=state.earned + errors.pop()) if errors else state
+
+    monkeypatch.setattr(ClusterShare, "account_state", late)
+
+    result = await audited(scenario.system, clusters=[ClusterId(books.cluster_id)])
+
+    assert not errors
+    assert not result.of(Outcome.DIFFERS)

@@ -22,6 +22,8 @@ class Section(StrEnum):
     """Holders' shares and income, recomputed from the shares' events."""
     RECEIPTS = "receipts"
     """Collected payments, recomputed from vouchers and receipts."""
+    MODELS = "models"
+    """Served models, compared with the statements of their owners."""
 
 
 class Outcome(StrEnum):

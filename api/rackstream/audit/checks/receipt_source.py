@@ -62,7 +62,7 @@ class ReceiptSource:
 
     def __init__(self, domain: Eip712Domain, gateways: Sequence[str] = ()) -> None:
         self._domain = domain
-        self._urls = [url.rstrip("/") for url in gateways]
+        self.urls = [url.rstrip("/") for url in gateways]
         self._gateways: dict[Address, str] | None = None
         self._silent: list[str] = []
         self._client = httpx.AsyncClient(timeout=_TIMEOUT_SECONDS)
@@ -86,16 +86,20 @@ class ReceiptSource:
             return known
         if self._gateways is None:
             self._gateways = {}
-            for url in self._urls:
+            for url in self.urls:
                 await self._find_address(url, self._gateways)
         url = self._gateways.get(gateway, "")
         if not url:
             raise NotFound("; ".join([*self._silent, _NOT_GIVEN]), value=gateway)
+        return PublishedBatch.from_json(await self.download(f"{url}/v1/batches/{to_hex(root)}"))
+
+    async def download(self, url: str) -> Any:
+        """A gateway's JSON. Raises NotFound if it gives none, InvalidInput if it is malformed."""
         try:
-            response = await self._get(f"{url}/v1/batches/{to_hex(root)}")
+            response = await self._get(url)
         except httpx.HTTPError as error:
             raise NotFound(f"{host_of(url)}: {reason_of(error)}", value=host_of(url)) from error
-        return PublishedBatch.from_json(parse_json(response.content, "batch"))
+        return parse_json(response.content, "answer")
 
     async def _get(self, url: str) -> httpx.Response:
         """Try again while the gateway gets too many requests. Raises HTTPError."""

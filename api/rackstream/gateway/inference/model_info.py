@@ -9,6 +9,8 @@ OpenAI's protocol has neither, so each server has its own way. These versions we
 | llama.cpp b9222 | `/props`: `n_ctx` | `/apply-template`, then `/tokenize` |
 | Ollama 0.33 | `/api/ps`: `context_length`, while the model is loaded | - |
 
+Servers of a model with a statement are also asked for its weights (`ReportedWeights`).
+
 Whatever a server does not report stays unknown.
 """
 
@@ -25,6 +27,7 @@ from urllib.parse import urlencode
 
 from pydantic_core import to_json
 
+from rackstream.domain.payments.reported_weights import ReportedWeights
 from rackstream.errors import UpstreamUnavailable
 from rackstream.gateway.inference.fleet import OFFER_SECONDS, Fleet, ServedModel
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
@@ -68,6 +71,10 @@ class ModelInfo:
         self._upstreams = upstreams
         self._served = {_key(served): served for of in fleet.models.values() for served in of}
         self._known: dict[_Key, _Known] = {}
+        self._stated = {
+            _key(one) for name in fleet.statements for one in fleet.models.get(name, ())
+        }
+        self._weights: dict[_Key, ReportedWeights | None] = {}
         self._uncounted_until: dict[_Key, float] = {}
         # The last counts by request, with their times; the oldest first.
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
@@ -77,6 +84,12 @@ class ModelInfo:
         async with asyncio.TaskGroup() as group:
             for served in self._served.values():
                 group.create_task(self._follow(served), name="model information")
+                if _key(served) in self._stated:
+                    group.create_task(self._follow_weights(served), name="model weights")
+
+    def weights(self, served: ServedModel) -> ReportedWeights | None:
+        """What the server reported when it was last asked; None if nothing."""
+        return self._weights.get(_key(served))
 
     def context_tokens(self, served: ServedModel) -> int | None:
         """The most tokens of a prompt and its answer together; None if unknown."""
@@ -135,6 +148,23 @@ class ModelInfo:
             if learned is not None:
                 self._known[key] = learned
             await asyncio.sleep(_RETRY_SECONDS if learned is None else _REFRESH_SECONDS)
+
+    async def _follow_weights(self, served: ServedModel) -> None:
+        question = to_json({"model": served.upstream_model})
+        while True:
+            pause = _REFRESH_SECONDS
+            try:
+                async with asyncio.timeout(_LEARN_SECONDS):
+                    status, answer = await self._upstreams.ask(
+                        served.upstream, "/api/show", question
+                    )
+                    if status != 200:
+                        answer = await self._get(served, "/info")
+            except (UpstreamUnavailable, TimeoutError):
+                # It may come back with other weights.
+                answer, pause = None, _RETRY_SECONDS
+            self._weights[_key(served)] = ReportedWeights.from_answer(answer)
+            await asyncio.sleep(pause)
 
     async def _learn(self, served: ServedModel) -> _Known | None:
         model = served.upstream_model

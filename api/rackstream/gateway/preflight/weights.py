@@ -1,32 +1,20 @@
-"""Compares the weights that model servers report with the statement of the model's owner.
-
-These versions were read:
-
-| server | what identifies the weights |
-|---|---|
-| Ollama 0.33 | `/api/show`: `modelfile` names the file with the weights by its SHA-256 |
-| TGI 3.3 | `/info`: `model_sha`, the commit in the model's repository; null for local files |
-| vLLM 0.35, SGLang 1.0, llama.cpp b9222 | nothing but a path |
-"""
+"""Compares the weights that model servers report with the statement of the model's owner."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, Final
 
 import httpx
 
 from rackstream.domain.payments.model_statement import ModelStatement
+from rackstream.domain.payments.reported_weights import ReportedWeights
 from rackstream.domain.signing.codec import parse_json
 from rackstream.errors import Malformed
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.service.preflight.findings import Finding, good, noted
 
 _SUBJECT: Final = "weights"
-
-# The first file is the model itself; others belong to images.
-_FILE: Final = re.compile(r"^FROM .*\bsha256[-:]([0-9a-f]{64})$", re.MULTILINE)
 
 
 async def weights(fleet: Fleet, http: httpx.AsyncClient) -> AsyncIterator[Finding]:
@@ -41,14 +29,9 @@ async def _compared(
 ) -> Finding:
     where = f"{served.upstream.host}, {served.upstream_model}"
     shown = await _ask(http, served, "/api/show", {"model": served.upstream_model})
-    file = _FILE.search(str(shown.get("modelfile", "")))
-    if file is not None:
-        stated = [one.hex() for one in statement.files]
-        return _finding(where, "file with SHA-256", file[1], stated)
-    revision = (await _ask(http, served, "/info")).get("model_sha")
-    if isinstance(revision, str) and revision:
-        stated = [statement.revision] if statement.revision else []
-        return _finding(where, "revision", revision, stated)
+    reported = ReportedWeights.from_answer(shown or await _ask(http, served, "/info"))
+    if reported is not None:
+        return _finding(where, reported.words, reported.digest, reported.stated_in(statement))
     return noted(
         _SUBJECT,
         f"{where}: not reported. The server does not say which weights it has loaded, so the"

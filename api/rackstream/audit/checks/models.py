@@ -1,0 +1,160 @@
+"""Checks the models that gateways sell with a statement of their owner.
+
+1. The statement is about this model, signed by its registered owner, for the registered weights.
+2. Each cluster's quote names that owner.
+3. The statement names the weights that the cluster's model server reports.
+
+The gateway passes on what its servers report. Step 3 therefore finds a wrong deployment, but not
+an operator who lies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+from urllib.parse import quote
+
+from rackstream.audit.checks.finding import Finding, Line, Place, Section, Unit
+from rackstream.audit.checks.receipt_source import ReceiptSource
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ModelRegistry
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import Block
+from rackstream.domain.payments.model_statement import (
+    ModelStatement,
+    SignedModelStatement,
+    model_domain,
+)
+from rackstream.domain.payments.prices import Quote, SignedQuote
+from rackstream.domain.payments.reported_weights import ReportedWeights
+from rackstream.errors import (
+    BadSignature,
+    ContractReverted,
+    Incoherent,
+    InvalidInput,
+    Malformed,
+    NotFound,
+    host_of,
+)
+from rackstream.types import ClusterId
+
+
+@dataclass(frozen=True, slots=True)
+class _ListedServer:
+    quote: Quote
+    weights: ReportedWeights | None
+
+
+class ModelCheck:
+    """Checks the models of these clusters, with the ModelRegistry as of block `to`."""
+
+    def __init__(
+        self,
+        client: ChainClient,
+        deployment: Deployment,
+        clusters: Sequence[ClusterId],
+        to: Block,
+        source: ReceiptSource,
+    ) -> None:
+        self._client = client
+        self._deployment = deployment
+        self._clusters = frozenset(clusters)
+        self._block = to.number
+        self._source = source
+
+    async def findings(self) -> AsyncIterator[Finding]:
+        for url in self._source.urls:
+            try:
+                models = _stated_models(await self._source.download(f"{url}/v1/models"))
+            except (NotFound, InvalidInput) as error:
+                yield self._unchecked(host_of(url), error.message, "try again, or check --gateway")
+                continue
+            for name, servers in models:
+                if chosen := [one for one in servers if one.quote.cluster_id in self._clusters]:
+                    async for finding in self._model(url, name, chosen):
+                        yield finding
+
+    async def _model(
+        self, url: str, name: str, servers: Sequence[_ListedServer]
+    ) -> AsyncIterator[Finding]:
+        subject = f"{name!r} at {host_of(url)}"
+        try:
+            statement = await self._verified(f"{url}/v1/models/{quote(name, safe='')}/statement")
+        except NotFound as error:
+            yield self._unchecked(subject, error.message, "try again")
+            return
+        except (InvalidInput, BadSignature) as error:
+            yield self._compared(subject, ("statement", "valid", error.message))
+            return
+        owners = sorted({str(one.quote.model_owner) for one in servers})
+        yield self._compared(
+            subject,
+            ("model", repr(statement.name), repr(name)),
+            ("owner", statement.owner, ", ".join(owners)),
+        )
+        for one in servers:
+            where = f"weights of {subject}, cluster {one.quote.cluster_id}"
+            yield self._weights(where, statement, one.weights)
+
+    async def _verified(self, url: str) -> ModelStatement:
+        signed = SignedModelStatement.from_json(await self._source.download(url))
+        statement = signed.statement
+        registry = ModelRegistry(self._client, self._deployment.address_of("ModelRegistry"))
+        try:
+            entry = await registry.owner_and_weights(statement.model_id, block=self._block)
+        except ContractReverted:
+            raise Incoherent(f"{statement.owner} has not registered {statement.name!r}") from None
+        signed.verify(model_domain(self._deployment.chain_id, registry.address), *entry)
+        return statement
+
+    def _weights(
+        self, subject: str, statement: ModelStatement, reported: ReportedWeights | None
+    ) -> Finding:
+        if reported is None:
+            return self._unchecked(
+                subject,
+                "the model server does not report which weights it has loaded",
+                "ask the operator; only Ollama and TGI report them",
+            )
+        stated = reported.stated_in(statement)
+        if not stated:
+            return self._unchecked(
+                subject,
+                f"the statement names no {reported.words}",
+                "ask the model's owner for a statement that does",
+            )
+        expected = [reported.digest] if reported.digest in stated else stated
+        # Quoted, because others have chosen these texts and a terminal shows them.
+        return self._compared(
+            subject, (reported.words, " or ".join(map(repr, expected)), repr(reported.digest))
+        )
+
+    def _compared(self, subject: str, *values: tuple[str, str, str]) -> Finding:
+        lines = [Line(*one, Unit.TEXT) for one in values]
+        return Finding(Section.MODELS, subject, Place(self._block), lines)
+
+    def _unchecked(self, subject: str, reason: str, remedy: str) -> Finding:
+        return Finding(Section.MODELS, subject, Place(self._block), reason=reason, remedy=remedy)
+
+
+def _stated_models(answer: object) -> list[tuple[str, list[_ListedServer]]]:
+    """The models with a statement in an answer of `/v1/models`. Raises InvalidInput."""
+    match answer:
+        case {"data": list(models)}:
+            found = []
+            for model in models:
+                match model:
+                    case {"id": str(name), "statement": str(), "clusters": list(servers)}:
+                        found.append((name, [_server(one) for one in servers]))
+            return found
+    raise Malformed("models", answer, "a gateway's list of models")
+
+
+def _server(entry: object) -> _ListedServer:
+    if not isinstance(entry, dict):
+        raise Malformed("clusters", entry, "an object")
+    weights = entry.get("reportedWeights")
+    return _ListedServer(
+        SignedQuote.from_json(entry.get("quote")).quote,
+        None if weights is None else ReportedWeights.from_json(weights),
+    )
