@@ -42,8 +42,8 @@ _TITLES: Final = {
 _WIDTHS: Final = {
     "paid_at": 20,
     "kind": 17,
-    "paid_to": 46,
-    "transaction": 70,
+    "paid_to": 52,
+    "transaction": 76,
     "units": 20,
     "usd": 18,
 }
@@ -175,7 +175,7 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
     summary.title = "Summary"
     _fill(summary, (), _summary(statement))
     summary.column_dimensions["A"].width = 34
-    summary.column_dimensions["B"].width = 46
+    summary.column_dimensions["B"].width = 52
     for title, columns, rows in (
         ("Earned", EARNED, earned_rows(statement)),
         ("Paid out", PAID, paid_rows(statement)),
@@ -183,7 +183,24 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
         sheet = workbook.create_sheet(title)
         _fill(sheet, columns, rows)
         sheet.freeze_panes = "A2"
+        sheet.print_title_rows = "1:1"
+    for sheet in workbook.worksheets:
+        _lay_out(sheet)
     workbook.save(file)
+
+
+def _lay_out(sheet: Worksheet) -> None:
+    """Put titles above their values, and print all columns on the same page."""
+    from openpyxl.styles import Alignment
+    from openpyxl.worksheet.properties import PageSetupProperties
+
+    left, right = Alignment(horizontal="left"), Alignment(horizontal="right")
+    for row in sheet.iter_rows():
+        for cell in row:
+            cell.alignment = left if cell.column == 1 else right
+    sheet.sheet_properties.pageSetUpPr = PageSetupProperties(fitToPage=True)
+    sheet.page_setup.fitToHeight = 0
+    sheet.page_setup.orientation = "landscape"
 
 
 def _summary(statement: IncomeStatement) -> Iterable[_Row]:

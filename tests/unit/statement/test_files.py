@@ -75,6 +75,8 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path: P
     summary = {row[0].value: row[1].value for row in workbook["Summary"].iter_rows()}
     assert summary["With the lost wallet"] == LOST
     assert summary["Earned in the year (US dollars)"] == 1_000_000_001.500001
+    assert summary["Paid out as income"] == 1.5
+    assert all(sheet.sheet_properties.pageSetUpPr.fitToPage for sheet in workbook)
 
 
 def test_write_csv__both_tables__are_for_programs(tmp_path: Path) -> None:
