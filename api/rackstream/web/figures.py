@@ -22,6 +22,8 @@ from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address, Epoch
 from rackstream.web.readings import ClusterReading, HoldingReading, ShareReading
 
+_CENT: Final = 10_000
+
 FROZEN_WHOLE: Final = 2**64 - 1
 """`AccountState.frozen` of an account that cannot claim."""
 
@@ -125,6 +127,12 @@ class IncomeSplit:
     @property
     def total(self) -> int:
         return sum(self.parts.values())
+
+    @property
+    def rounded(self) -> Mapping[str, int]:
+        """The parts in whole cents, which add up to the total rounded down."""
+        cents = apportion(self.total // _CENT, self.parts.values())
+        return {name: one * _CENT for name, one in zip(self.parts, cents, strict=True)}
 
     @property
     def mills(self) -> Mapping[str, int]:

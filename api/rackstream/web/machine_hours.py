@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from math import ceil
 from typing import Final
 
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -19,9 +20,7 @@ _HEIGHT: Final = 56
 
 @dataclass(frozen=True)
 class MachineHours:
-    """The figures of 1 to HOURS consecutive hours. Charts have gaps before the cluster's first
-    hour, and where no GPU was in service.
-    """
+    """Consecutive hours, oldest first. Charts have gaps where no GPU was in service."""
 
     figures: Mapping[Epoch, ClusterFigures]
 
@@ -43,26 +42,22 @@ class MachineHours:
 
     def energy(self) -> str:
         """The last of the charts, with the hours of all below it."""
-        start = self.until - HOURS * EPOCH_SECONDS
+        hours = len(self.figures)
+        start = self.until - hours * EPOCH_SECONDS
+        slots = range(hours, -1, -ceil(hours / 4))
         return charts.steps(
-            [None if one is None else one.energy_wh for one in self._slots()],
-            [(slot, clock(start + slot * EPOCH_SECONDS)) for slot in range(0, HOURS + 1, 6)],
+            [one.energy_wh for one in self.figures.values()],
+            [(slot, clock(start + slot * EPOCH_SECONDS)) for slot in slots],
             "Energy by hour in kWh, as in the table.",
             words=lambda wh: charts.brief(wh, 3),
             height=_HEIGHT,
             is_past=True,
         )
 
-    def _slots(self) -> list[ClusterFigures | None]:
-        last = max(self.figures)
-        return [self.figures.get(Epoch(last - back)) for back in reversed(range(HOURS))]
-
     def _percentages(self, part: Callable[[ClusterFigures], int]) -> list[float | None]:
         return [
-            100 * part(one) / one.contracted_gpu_seconds
-            if one is not None and one.contracted_gpu_seconds
-            else None
-            for one in self._slots()
+            100 * part(one) / one.contracted_gpu_seconds if one.contracted_gpu_seconds else None
+            for one in self.figures.values()
         ]
 
 

@@ -9,6 +9,7 @@ import pytest
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.types import ClusterId, Epoch
 from rackstream.web import charts
+from rackstream.web.figures import IncomeSplit
 from rackstream.web.machine_hours import MachineHours
 
 
@@ -40,4 +41,9 @@ def test_availability__hour_without_gpus_in_service__is_a_gap() -> None:
 
     assert axis_of(chart) == ["95%", "100%"]
     lines = re.findall(r'class="line" d="([^"]+)', chart)
-    assert lines == ["M21 0.00V0.00H22", "M23 28.00V28.00H24"]
+    assert lines == ["M0 0.00V0.00H1", "M2 28.00V28.00H3"]
+
+
+def test_rounded__parts_with_fractions_of_cents__add_up_to_the_total() -> None:
+    split = IncomeSplit(7_368_000, 0, 7_579_000, 143_945_000)
+    assert split.rounded == {"operator": 7_370_000, "reserve": 7_580_000, "holders": 143_940_000}
