@@ -282,7 +282,7 @@ async def test_run__node_without_old_events__lists_each_section_with_the_reason(
     finally:
         await client.close()
     assert {one.section for one in result.of(Outcome.UNCHECKED)} == set(Section) - {Section.MODELS}
-    assert len(result.findings) == len(Section)
+    assert len(result.findings) == len(Section) - 1
     assert all("history pruned" in one.reason for one in result.findings)
     assert all("RACKSTREAM_RPC_URL" in one.remedy for one in result.findings)
 
