@@ -47,12 +47,13 @@ class Source(StrEnum):
 
 class PaymentKind(StrEnum):
     """What was paid out: income of own shares, income that others have assigned, the proceeds of a
-    retired cluster, or the two parts of what a loan repays.
+    retired cluster, the price of sold shares, or the two parts of what a loan repays.
     """
 
     INCOME = "income"
     ASSIGNED = "assigned income"
     CAPITAL = "capital"
+    SALE = "sale"
     LOAN_INTEREST = "loan interest"
     LOAN_PRINCIPAL = "loan principal"
 

@@ -21,6 +21,7 @@ from rackstream.chain.contracts import CapitalProceeds, ClusterRegistry, Cluster
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.finance_contracts import offering_record
+from rackstream.chain.share_market import share_market_in
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
@@ -60,6 +61,7 @@ class StatementReader(EventReader):
         self._deployment = deployment
         self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
         self._capital = CapitalProceeds(client, deployment.address_of("CapitalProceeds"))
+        self._market = share_market_in(client, deployment)
         self._start = deployment.contracts["ClusterRegistry"].block
 
     async def read(self, holder: Address, year: Year) -> IncomeStatement:
@@ -214,6 +216,12 @@ class StatementReader(EventReader):
                 word(share.cluster_id), address_word(wallet),
             )  # fmt: skip
             claims += [(one, PaymentKind.CAPITAL, one.fields["payee"]) for one in capital]
+        if self._market is not None:
+            async for trade in self._events_oldest_first(
+                self._market, ("Traded",), self._start, to.number, None, word(share.cluster_id)
+            ):
+                if trade.fields["seller"] in family:
+                    claims.append((trade, PaymentKind.SALE, trade.fields["seller"]))
         times = await map_concurrently(
             lambda one: self._block_time(one[0].log.block_number), claims, _PARALLEL
         )
