@@ -114,8 +114,6 @@ def _settle(
     click.echo(f"The operator owes back {price(bill.rebate_usd6)} for these hours.")
     for hours, usd6 in power_bill.payments_for(record, cluster_id, REBATE, bill.epochs):
         click.echo(f"It has paid {price(usd6)} for the hours {period_of(hours)}.")
-    if shortfall := int(record.system().waterfall.state(cluster_id).operatorShortfall):
-        click.echo(f"The cluster's income has not covered {price(shortfall)} of its cost yet.")
     if given["pay"] and bill.rebate_usd6:
         operator = signer(account)
         confirm(f"Pay cluster {cluster_id} {price(bill.rebate_usd6)}?", yes)

@@ -26,9 +26,11 @@ _DATES: Final = ("delivery date", "date", "datum")
 _PRICE: Final = re.compile(r"price|preis|prix|lmp|/\s*[km]wh", re.IGNORECASE)
 _PRICE_UNIT: Final = re.compile(r"([^\s_(\[]{1,8})[\s_]?(?:/|per)[\s_]?([km])wh", re.IGNORECASE)
 _DOLLARS: Final = frozenset({"$", "us$", "usd"})
-_HUNDREDTHS: Final = frozenset({"c", "ct", "cent", "cents", "¢", "p", "öre", "øre", "ore", "rp"})
-_CURRENCY: Final = re.compile(r"[a-z]{3}|[€£¥\udc80\udca3]")
-"""The surrogates are € and £ in Windows' code page."""
+_HUNDREDTHS: Final = frozenset(
+    {"c", "ct", "cts", "gbx", "cent", "cents", "¢", "p", "öre", "øre", "ore", "rp"}
+)
+_CURRENCY: Final = re.compile(r"[A-Z]{3}|eur|[€£¥\udc80\udca3]")
+"""Capitals only: GBp and USc are hundredths. The surrogates are € and £ in Windows' code page."""
 
 _ZONES: Final = {"utc": "UTC", "cet/cest": "Europe/Brussels", "eet/eest": "Europe/Helsinki"}
 
@@ -122,7 +124,7 @@ def _price_column(header: Header, wanted: str | None) -> str:
 def _dollars_a_kwh(unit: str, usd_rate: int | None) -> Fraction:
     found = _PRICE_UNIT.search(unit)
     money = found[1].casefold() if found else ""
-    if not found or not (money in _DOLLARS | _HUNDREDTHS or _CURRENCY.fullmatch(money)):
+    if not found or not (money in _DOLLARS | _HUNDREDTHS or _CURRENCY.fullmatch(found[1])):
         raise Malformed("the unit of the prices", unit, "one such as USD/MWh or ct/kWh (--unit)")
     if money in _DOLLARS and usd_rate is None:
         usd_rate = UNIT

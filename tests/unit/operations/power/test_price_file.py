@@ -110,6 +110,7 @@ def test_read_prices__workbook_with_date_and_time_apart__joins_them(
         ("start,net price,gross price\n", {}, "'net price', 'gross price'.*--price-column"),
         ("start,price\n2027-01-05 00:00,1", {}, "--unit"),
         ("start,EUR/MWh\n2027-01-05 00:00,1", {}, "--usd-rate"),
+        ("start,GBp/kWh\n2027-01-05 00:00Z,9", {"usd_rate": 1_300_000}, "--unit"),
         (PLAIN, {"usd_rate": 1_080_000}, "--usd-rate"),
         ("start,$/MWh\n2027-01-05 00:00,1", {}, "row 2: .*--zone"),
         ("start (UTC+1),$/MWh\n2027-01-05 00:00,1", {}, "row 2: .*--zone"),
