@@ -62,7 +62,7 @@ async def get_trades(
     return answer(request, found)
 
 
-@get(market, "/v1/portfolio/{address}/leases", schemas.HeldLeasesAnswer, "Leases held", *_ERRORS)
+@get(market, "/v1/portfolio/{address}/leases", schemas.HeldLeasesAnswer, "Leases", 400, *_ERRORS)
 async def get_held_leases(
     request: Request, address: AddressPath, before: _Before = UINT32_MAX, limit: _Limit = 50
 ) -> Response:
