@@ -1,22 +1,30 @@
-"""How quickly the index behind the web pages reads the past, and answers."""
+"""How quickly the index reads the past, and how quick, light and exact the web pages are."""
 
 from __future__ import annotations
 
 import json
 import os
-import secrets
+import random
 import socket
 import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
+import httpx
 import psutil
 import pytest
+from ape import chain, networks
+from ape.api import AccountAPI
+from ape.contracts import ContractInstance
+from playwright.async_api import Browser
 from rich.console import Console
 
+from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.index.indexer import ChainIndexer
@@ -24,18 +32,35 @@ from rackstream.index.queries import IndexQueries
 from rackstream.localnet.processes import free_ports
 from rackstream.store.chain_index import ChainIndexStore, IndexBatch
 from rackstream.store.database import Database
+from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 from rackstream.web.history import account_history, cluster_history
 from tests.bench.tables import FOLDER, WIDTH, Aim, aims
-from tests.bench.web import chain_double, full_index
-from tests.support.database import postgres, url
+from tests.bench.web import chain_double
+from tests.bench.web.full_index import FullIndex, account
+from tests.bench.web.visits import first_visit, ticking_errors
+from tests.browser.conftest import browser
+from tests.browser.test_pages import LOOKS
+from tests.support.database import url
+from tests.support.scenario import SHARE, Scenario
+from tests.support.web import deployment_of
+from tests.unit.index.conftest import earn
 
-__all__ = ["postgres", "url"]
+__all__ = ["browser", "url"]
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 EVENTS = int(os.environ.get("BENCH_EVENTS", "200000"))
 """Events to read."""
 SCALE = float(os.environ.get("BENCH_SCALE", "1"))
-"""Part of 1,000 clusters, 100,000 holders and 5 million events for the queries."""
+"""Part of 1,000 clusters, 100,000 holders and 5 million events for the pages."""
+KEPT = os.environ.get("BENCH_INDEX")
+"""A folder that keeps the filled index for the next run."""
+
+REQUESTS = 200
+VISITED_CLUSTERS = range(1, 11)
+VISITED_HOLDERS = 10
+"""Of each visited cluster. These clusters and holders are also on the chain."""
 
 _found: list[Aim] = []
 _figures: dict[str, object] = {}
@@ -50,16 +75,15 @@ def _published() -> Iterator[None]:
     (FOLDER / "web.json").write_text(json.dumps(_figures, indent=2) + "\n", encoding="ascii")
 
 
-@pytest.fixture
-def node() -> Iterator[str]:
-    """The URL of a node with EVENTS events."""
+@contextmanager
+def _serving(module: str, *arguments: object) -> Iterator[str]:
+    """Run a server of `web/` in a process of its own. Yields its URL."""
     (port,) = free_ports(1)
-    address = ("127.0.0.1", port)
-    command = [sys.executable, "-m", "tests.bench.web.chain_double", str(port), str(EVENTS)]
-    with subprocess.Popen(command) as process:
+    command = [sys.executable, "-m", f"tests.bench.web.{module}", *map(str, (port, *arguments))]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
         try:
-            for _ in range(600):
-                with suppress(OSError), socket.create_connection(address):
+            while process.poll() is None:
+                with suppress(OSError), socket.create_connection(("127.0.0.1", port)):
                     break
                 time.sleep(0.1)
             yield f"http://127.0.0.1:{port}"
@@ -67,7 +91,70 @@ def node() -> Iterator[str]:
             process.kill()
 
 
-async def test_indexer__long_history__events_a_second_and_memory(node: str, url: str) -> None:
+def _at_most(what: str, found: float, limit: float, unit: str = "") -> None:
+    _found.append(Aim(f"{what}: at most {limit} {unit}", found <= limit, f"{found:g} {unit}"))
+
+
+def _note_times(name: str, seconds: Sequence[float]) -> None:
+    p95 = round(1_000 * statistics.quantiles(seconds, n=20)[-1], 1)
+    _figures[name] = {"median_ms": round(1_000 * statistics.median(seconds), 1), "p95_ms": p95}
+    _at_most(f"{name.replace('_', ' ')}, p95", p95, 50, "ms")
+
+
+@pytest.fixture(scope="module")
+def postgres() -> Iterator[EmbeddedPostgres]:
+    """A server whose commits wait for the disk, unlike that of the tests."""
+    with TemporaryDirectory() as folder, EmbeddedPostgres(Path(folder) / "data") as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def full_index() -> Iterator[FullIndex]:
+    with TemporaryDirectory() as folder, EmbeddedPostgres(Path(KEPT or folder) / "data") as server:
+        index = FullIndex(server.url("full_index"), SCALE)
+        _figures["rows"] = index.fill()
+        yield index
+
+
+@pytest.fixture(scope="module")
+def shares(
+    scenario: Scenario, customer: AccountAPI, full_index: FullIndex
+) -> list[ContractInstance]:
+    """The shares of the visited clusters, with income that streams."""
+    found = []
+    for cluster_id in VISITED_CLUSTERS:
+        holders = full_index.holders(cluster_id)[:VISITED_HOLDERS]
+        found.append(scenario.live_cluster(holders, [5 * SHARE] * len(holders))[1])
+        earn(scenario, customer, cluster_id)
+    return found
+
+
+@pytest.fixture(scope="module")
+def site(
+    scenario: Scenario,
+    shares: list[ContractInstance],
+    full_index: FullIndex,
+    tmp_path_factory: pytest.TempPathFactory,
+) -> Iterator[str]:
+    """The URL of the pages."""
+    folder = tmp_path_factory.mktemp("deployments")
+    deployments.save(folder, deployment_of(scenario.system))
+    with _serving("server", networks.active_provider.http_uri, full_index.url, folder) as site:
+        httpx.get(site, timeout=60).raise_for_status()
+        yield site
+
+
+@pytest.fixture
+def node(clusters: int, holders: int) -> Iterator[str]:
+    """The URL of a node with EVENTS events."""
+    with _serving("chain_double", EVENTS, clusters, holders) as node:
+        yield node
+
+
+@pytest.mark.parametrize(("clusters", "holders"), [(50, 2_000), (1_000, 100_000)])
+async def test_indexer__long_history__events_a_second_and_memory(
+    node: str, url: str, holders: int
+) -> None:
     database = Database(url)
     client = ChainClient(node, chain_id=LOCAL_CHAIN_ID)
     memory, stored = list[int](), list[int]()
@@ -102,53 +189,91 @@ async def test_indexer__long_history__events_a_second_and_memory(node: str, url:
     # After the first quarter, when every buffer has had its largest content.
     later = memory[len(memory) // 4 :]
     growth = later[-1] - later[0]
-    _figures["catch_up"] = {
+    _figures[f"catch_up_{holders}_holders"] = {
         "events": sum(stored), "seconds": round(seconds, 2), "events_a_second": round(speed),
         "memory_mib": round(max(memory) / 2**20), "growth_mib": round(growth / 2**20, 1),
     }  # fmt: skip
-    _found.append(Aim("at least 2,000 events a second", speed >= 2_000, f"{speed:,.0f}"))
-    _found.append(
-        Aim(
-            "memory grows by less than 20 MiB",
-            growth < 20 * 2**20,
-            f"{growth / 2**20:+.1f} of {max(memory) / 2**20:.0f} MiB",
-        )
-    )
+    what = f"catch-up with {holders:,} holders"
+    _found.append(Aim(f"{what}: at least 2,000 events a second", speed >= 2_000, f"{speed:,.0f}"))
+    _at_most(f"{what}, growth of memory", round(growth / 2**20, 1), 20, "MiB")
     assert sum(stored) >= EVENTS
 
 
-async def test_queries__large_index__time(url: str) -> None:
-    database = Database(url)
-    await database.migrate()
-    await full_index.fill(database, SCALE)
+async def test_queries__any_account_or_cluster__time(full_index: FullIndex) -> None:
+    database, chance = Database(full_index.url), random.Random(0)
     queries = IndexQueries(database)
 
     async def portfolio() -> None:
-        account = full_index.account(secrets.randbelow(full_index.accounts(SCALE)))
-        await queries.clusters_of(account)
-        assert await account_history(queries, account) is not None
+        owner = account(chance.randrange(full_index.accounts))
+        assert await queries.clusters_of(owner)
+        assert await account_history(queries, owner)
 
     async def cluster() -> None:
-        cluster_id = ClusterId(1 + secrets.randbelow(full_index.clusters(SCALE)))
-        assert await cluster_history(queries, cluster_id) is not None
+        assert await cluster_history(queries, ClusterId(chance.randint(1, full_index.clusters)))
 
     async def holders() -> None:
-        cluster_id = ClusterId(1 + secrets.randbelow(full_index.clusters(SCALE)))
-        await queries.holders(cluster_id)
+        assert (await queries.holders(ClusterId(chance.randint(1, full_index.clusters)))).holders
 
-    pages: dict[str, Callable[[], Awaitable[None]]] = {
-        "portfolio": portfolio, "cluster": cluster, "holders": holders
-    }  # fmt: skip
-    for name, page in pages.items():
-        times = []
-        for _ in range(300):
+    for history in (portfolio, cluster, holders):
+        seconds = []
+        for _ in range(REQUESTS):
             started = time.perf_counter()
-            await page()
-            times.append(1_000 * (time.perf_counter() - started))
-        p95 = statistics.quantiles(times, n=20)[-1]
-        _figures[name] = {"median_ms": round(statistics.median(times), 1), "p95_ms": round(p95, 1)}
-        _found.append(
-            Aim(f"history of a {name} page within 50 ms (p95)", p95 <= 50, f"{p95:.1f} ms")
-        )
-    _figures["rows"] = await full_index.count(database)
+            await history()
+            seconds.append(time.perf_counter() - started)
+        _note_times(f"{history.__name__}_history", seconds)
     await database.close()
+
+
+@pytest.mark.parametrize("page", ["portfolio", "cluster"])
+async def test_page__first_request_of_a_block__server_time(
+    site: str, full_index: FullIndex, page: str
+) -> None:
+    chance, seconds = random.Random(0), []
+    async with httpx.AsyncClient(base_url=site, timeout=60) as http:
+        for _ in range(REQUESTS):
+            cluster_id = chance.choice(VISITED_CLUSTERS)
+            owner = chance.choice(full_index.holders(cluster_id)[:VISITED_HOLDERS])
+            # The server has kept no figures of a new block.
+            networks.active_provider.make_request("evm_mine", [])
+            answer = await http.get(f"/{page}/{cluster_id if page == 'cluster' else owner}")
+            assert 'id="history"' in answer.text
+            seconds.append(answer.elapsed.total_seconds())
+    _note_times(f"{page}_page", seconds)
+
+
+async def test_pages__first_visit__paint_weight_shift_and_axe(site: str, browser: Browser) -> None:
+    paths = {
+        "clusters": "/",
+        "cluster": "/cluster/1",
+        "holders": "/cluster/1/holders",
+        "operator": "/cluster/1/operator",
+        "portfolio": f"/portfolio/{account(0)}",
+        "payments": f"/portfolio/{account(0)}/payments",
+    }
+    # The browser's own start is not measured.
+    await first_visit(browser, f"{site}/portfolio", {})
+    visits = {
+        f"{name}, {look}": await first_visit(browser, site + path, options)
+        for name, path in paths.items()
+        for look, options in LOOKS.items()
+    }
+    _figures["first_visits"] = {name: one._asdict() for name, one in visits.items()}
+    paints, weights, shifts, faults = zip(*visits.values(), strict=True)
+    _at_most("first contentful paint, slowest page", max(paints), 500, "ms")
+    _at_most("heaviest page, compressed", max(weights), 150, "KiB")
+    _at_most("largest layout shift", max(shifts), 0.02)
+    _at_most("faults that axe finds", sum(map(len, faults)), 0)
+
+
+async def test_portfolio__ticking__error(
+    site: str, browser: Browser, shares: list[ContractInstance]
+) -> None:
+    owner = account(0)
+
+    def claimable() -> int:
+        newest = chain.blocks.head.number
+        return sum(int(one.claimableUsd6(owner, block_identifier=newest)) for one in shares)
+
+    before, after = await ticking_errors(browser, f"{site}/portfolio/{owner}", claimable, 10)
+    _figures["ticking_error_units"] = {"before_refresh": before, "at_refresh": after}
+    _at_most("error of the ticking amount at a refresh", after, 1, "units")

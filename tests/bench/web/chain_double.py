@@ -1,9 +1,9 @@
 """A JSON-RPC server with a made-up history of shares, computed from each block's number.
 
-    python -m tests.bench.web.chain_double PORT EVENTS
+    python -m tests.bench.web.chain_double PORT EVENTS CLUSTERS ACCOUNTS
 
-The first two blocks register clusters and issue shares. Each later block has events of one share:
-mostly transfers, and a claim, a funding and a distribution now and then.
+The first block registers the clusters, the next ones issue one cluster's shares each. Each later
+block has events of one share: mostly transfers, two claims, a funding and a distribution.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import json
 import sys
 from collections.abc import Iterator
 from functools import cache
+from hashlib import sha256
 from typing import Any, Final
 
 from aiohttp import web
@@ -20,8 +21,6 @@ from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.codec import to_address, to_hex
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
-CLUSTERS: Final = 50
-ACCOUNTS: Final = 2_000
 EVENTS_A_BLOCK: Final = 20
 START: Final = 1_790_000_000
 
@@ -42,7 +41,7 @@ def share(cluster: int) -> Address:
 
 
 def _account(number: int) -> bytes:
-    return bytes([4]) * 4 + (number % ACCOUNTS).to_bytes(16)
+    return sha256(number.to_bytes(4)).digest()[:20]
 
 
 @cache
@@ -58,23 +57,22 @@ def _event(address: Address, name: str, event: str, topics: list[bytes], *data: 
     return address, words, b"".join(number.to_bytes(32) for number in data)
 
 
-def _events(block: int) -> Iterator[_Event]:
+def _events(block: int, clusters: int, accounts: int) -> Iterator[_Event]:
     if block == 1:
-        for cluster in range(1, CLUSTERS + 1):
+        for cluster in range(1, clusters + 1):
             topics = [cluster.to_bytes(4), bytes.fromhex(share(cluster)[2:])]
             yield _event(REGISTRY, "ClusterRegistry", "ShareRegistered", topics)
-    elif block == 2:
-        for number in range(ACCOUNTS):
+    elif block <= clusters + 1:
+        for number in range(block - 2, accounts, clusters):
             receiver = [_NOBODY, _account(number)]
-            address = share(number % CLUSTERS + 1)
+            address = share(block - 1)
             yield _event(address, "ClusterShare", "Transfer", receiver, 10**12)
-    elif block > 2:
-        cluster = block % CLUSTERS + 1
+    else:
+        cluster = block % clusters + 1
         for number in range(EVENTS_A_BLOCK):
-            # An account's number and its cluster's agree modulo CLUSTERS.
+            # An account's number and its cluster's agree modulo `clusters`.
             one, other = (
-                _account(cluster - 1 + CLUSTERS * (block // CLUSTERS + number * step))
-                for step in (1, 3)
+                _account((block + clusters * number * step) % accounts) for step in (1, 3)
             )
             if number == 0:
                 yield _event(
@@ -104,10 +102,10 @@ def _block(number: int) -> dict[str, str]:
     }
 
 
-def _logs(wanted: dict[str, Any]) -> Iterator[dict[str, object]]:
+def _logs(wanted: dict[str, Any], clusters: int, accounts: int) -> Iterator[dict[str, object]]:
     addresses = frozenset(wanted["address"])
     for block in range(int(wanted["fromBlock"], 16), int(wanted["toBlock"], 16) + 1):
-        for index, (address, topics, data) in enumerate(_events(block)):
+        for index, (address, topics, data) in enumerate(_events(block, clusters, accounts)):
             if address in addresses:
                 yield {
                     "address": address,
@@ -121,8 +119,8 @@ def _logs(wanted: dict[str, Any]) -> Iterator[dict[str, object]]:
                 }
 
 
-def serve(port: int, events: int) -> None:
-    newest = events // EVENTS_A_BLOCK + 2
+def serve(port: int, events: int, clusters: int, accounts: int) -> None:
+    newest = 1 + clusters + max(events - accounts, 0) // EVENTS_A_BLOCK
 
     async def answer(request: web.Request) -> web.Response:
         call = json.loads(await request.read())
@@ -136,7 +134,7 @@ def serve(port: int, events: int) -> None:
                 which = call["params"][0]
                 result = _block(newest if which == "latest" else int(which, 16))
             case "eth_getLogs":
-                result = list(_logs(call["params"][0]))
+                result = list(_logs(call["params"][0], clusters, accounts))
             case method:
                 raise ValueError(method)
         return web.json_response({"jsonrpc": "2.0", "id": call["id"], "result": result})
@@ -147,4 +145,4 @@ def serve(port: int, events: int) -> None:
 
 
 if __name__ == "__main__":
-    serve(int(sys.argv[1]), int(sys.argv[2]))
+    serve(*map(int, sys.argv[1:]))

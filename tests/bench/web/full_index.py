@@ -1,85 +1,150 @@
-"""Fills an index with a made-up history: 90 days, with a block a minute."""
+"""Fills an index with a made-up history: 32 days, with a block a minute.
+
+Every hour, each cluster has a report, a payment, a distribution and a funding: 3 million events at
+full size. A million transfers and a million claims change the accounts. Rows are written in the
+order of time, so those of one cluster or account are as far apart as in a real index.
+"""
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from hashlib import sha256
+from math import ceil
 from typing import Final
 
-from sqlalchemy import text
+import psycopg
 
+from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.codec import to_address
-from rackstream.store.database import Database
+from rackstream.store.database import migrate
 from rackstream.types import Address
 
-_DAYS: Final = 90
-_BLOCKS: Final = _DAYS * 1_440
+_HOURS: Final = 32 * 24
 _START: Final = 1_790_035_200
 """A midnight."""
 
-_STATEMENTS: Final = (
-    "insert into chain_blocks select n, int8send(n), :start + 60 * n from"
-    " generate_series(1, :blocks) n",
-    "insert into chain_contracts select decode(lpad(to_hex(c), 40, '0'), 'hex'), 'ClusterShare',"
-    " c, 1, null from generate_series(1, :clusters) c",
-    "insert into chain_events select b, i, decode(lpad(to_hex((b + i) % :clusters + 1), 40, '0'),"
-    " 'hex'), (b + i) % :clusters + 1, decode(repeat('ab', 32), 'hex'),"
-    " decode(repeat('cd', 96), 'hex'), decode(repeat('00', 32), 'hex')"
-    " from generate_series(1, :blocks) b, generate_series(0, :events - 1) i",
-    # Hourly fundings, each of which streams for more than a day.
-    "insert into income_streams select c, b, 1000000000, b::numeric * 10 ^ 18, 0,"
-    " 7 * 10::numeric ^ 20, 0, :start + 60 * b, 0, (select jsonb_object_agg"
-    " (:start + 60 * b + 14400 * k, 10::numeric ^ 20) from generate_series(1, 7) k)"
-    " from generate_series(1, :clusters) c, generate_series(1, :blocks, 60) b",
-    "insert into income_splits select c, b, b * 1000, 0, b * 100, b * 5000"
-    " from generate_series(1, :clusters) c, generate_series(2, :blocks, 60) b",
-    # Each account has shares of two clusters, and has traded 20 times in each.
-    "insert into income_accounts select distinct (a * k) % :clusters + 1,"
-    " decode(lpad(to_hex(a), 40, '0'), 'hex'), ''::bytea, 1 + v * :trade,"
-    " case when v < 19 then 1 + (v + 1) * :trade end, 1000 + a, 1000 + a, 10::numeric ^ 30 * v,"
-    " (1 + v * :trade)::numeric * 10 ^ 18, 5, 0, null::bytea, null::jsonb"
-    " from generate_series(1, :accounts) a, generate_series(1, 2) k, generate_series(0, 19) v",
-    "insert into income_payments select b, i, (a % :clusters) + 1, 'income', holder, holder, 70"
-    " from (select *, (b * :events + i) % :accounts + 1 as a from generate_series(1, :blocks) b,"
-    " generate_series(0, least(:events, 8) - 1) i) paid, lateral"
-    " (select decode(lpad(to_hex(a), 40, '0'), 'hex') as holder) owner",
-)
+_OWNERS: Final = """owners as materialized (
+    select a, substr(sha256(int4send(a)), 1, 20) as owner from generate_series(0, {accounts} - 1) a
+)"""
+
+# `offset 0` keeps a subquery in the inner loop, and with that the order of the rows.
+_ROWS: Final = {
+    "chain_events": """
+        select b, i, {address}, n % {clusters} + 1, {word},
+            case when n < {clusters}
+                then {final} || {pad} || int4send(n + 1) || {pad} || int4send({epoch} + b / 60)
+                else {word} || {word} || {word} end,
+            case when n < {clusters}
+                then int8send(0) || int4send(n + 1) || int4send(3000 + b % 997) || int4send(28800)
+                    || int4send(28800 - b % 7) || int4send(20000) || int4send(9000 + b % 9973)
+                    || {word}
+                else {word} end
+        from generate_series(0, {blocks} - 1) b, lateral (
+            select i, b % 60 * {events} + i as n from generate_series(0, {events} - 1) i offset 0
+        ) events""",
+    "income_accounts": "with " + _OWNERS + """
+        select (2 * a + k) % {clusters} + 1, owner, '', v * {trade},
+            case when v < 14 then (v + 1) * {trade} end, 5000000, 5000000, earned, settled, 5, 0
+        from (
+            select v, v * {trade} * 5e24 as earned, v * {trade} * 1e18 as settled
+            from generate_series(0, 14) v offset 0
+        ) versions,
+        lateral (select v as _, * from owners, generate_series(0, 1) k offset 0) held""",
+    # Each funding streams for more than a day.
+    "income_streams": """
+        select c, b, 1000000000, income_index, 0, 14e18, 0, {start} + 60 * b, 0, ends
+        from (
+            select b, b * 1e18 as income_index,
+                jsonb_object_agg({start} + 60 * b + 14400 * k, 2e18) as ends
+            from generate_series(0, {blocks} - 1, 60) b, generate_series(1, 7) k
+            group by b order by b
+        ) hours, lateral (select b as _, generate_series(1, {clusters}) as c) clusters""",
+    "income_splits": """
+        select generate_series(1, {clusters}), b, b * 50000::bigint, 0, b * 20000::bigint,
+            b * 200000::bigint
+        from generate_series(0, {blocks} - 1, 60) b""",
+    "income_payments": "with " + _OWNERS + """
+        select n / {claims}, n % {claims}, 2 * a % {clusters} + 1, 'income', owner, owner, 4000000
+        from generate_series(0, {blocks} * {claims} - 1) n join owners on a = n % {accounts}
+        order by n""",
+    "chain_blocks": "select b, {word}, {start} + 60 * b from generate_series(0, {blocks} - 1) b",
+    "chain_contracts": """
+        select substr(sha256(int8send(c)), 1, 20), 'ClusterShare', c, 0
+        from generate_series(1, {clusters}) c""",
+}  # fmt: skip
+
+_INDEXES: Final = """
+select indexrelid::regclass::text, pg_get_indexdef(indexrelid), pg_get_constraintdef(c.oid)
+from pg_index left join pg_constraint c on conindid = indexrelid where indrelid = %s::regclass
+"""
 
 
-def clusters(scale: float) -> int:
-    return max(int(1_000 * scale), 2)
+@dataclass(frozen=True)
+class FullIndex:
+    """The index at `url`. With a `scale` of 1 it has 1,000 clusters and 5 million events."""
 
+    url: str
+    scale: float
 
-def accounts(scale: float) -> int:
-    return max(int(100_000 * scale), 100)
+    @property
+    def clusters(self) -> int:
+        return 2 * max(round(500 * self.scale), 5)
+
+    @property
+    def accounts(self) -> int:
+        return 100 * self.clusters
+
+    def holders(self, cluster_id: int) -> list[Address]:
+        """A cluster's holders. Clusters 1 and 2 have the same ones, 3 and 4 too, and so on."""
+        numbers = range((cluster_id - 1) // 2, self.accounts, self.clusters // 2)
+        return [account(number) for number in numbers]
+
+    def fill(self) -> dict[str, int]:
+        """Fill the tables that do not have their rows yet. Returns each one's number of rows."""
+        migrate(self.url)
+        with ThreadPoolExecutor(2) as workers:
+            return dict(zip(_ROWS, workers.map(self._fill, _ROWS), strict=True))
+
+    def _fill(self, table: str) -> int:
+        rows = self._rows(table)
+        # The table's comment says what it was filled with.
+        version = sha256(rows.encode()).hexdigest()
+        with psycopg.connect(self.url.replace("+psycopg", ""), autocommit=True) as sql:
+            kept = f"select obj_description('{table}'::regclass) from {table} limit 1"
+            if sql.execute(kept).fetchone() != (version,):
+                sql.execute("set maintenance_work_mem = '512MB'; set work_mem = '256MB'")
+                with sql.transaction():
+                    _replace_rows(sql, table, rows)
+                    sql.execute(f"comment on table {table} is '{version}'")
+                sql.execute(f"vacuum analyze {table}")
+            return int(sql.execute(f"select count(*) from {table}").fetchall()[0][0])
+
+    def _rows(self, table: str) -> str:
+        events, blocks = ceil(self.clusters * 11 / 100), 60 * _HOURS
+        constants = {
+            "address": bytes(20),
+            "pad": bytes(28),
+            "word": b"\xab" * 32,
+            "final": contract_abi("MetricsOracle").events["FiguresFinal"].topic,
+        }
+        return _ROWS[table].format(
+            start=_START, epoch=_START // 3_600, blocks=blocks, clusters=self.clusters,
+            accounts=self.accounts, events=events, claims=ceil(events / 5), trade=blocks // 15,
+            **{name: f"'\\x{value.hex()}'::bytea" for name, value in constants.items()},
+        )  # fmt: skip
 
 
 def account(number: int) -> Address:
-    return to_address((number + 1).to_bytes(20))
+    return to_address(sha256(number.to_bytes(4)).digest()[:20])
 
 
-async def fill(database: Database, scale: float) -> None:
-    """Fill an empty index. With a scale of 1 it has 5 million events."""
-    values = {
-        "start": _START,
-        "blocks": _BLOCKS,
-        "clusters": clusters(scale),
-        "accounts": accounts(scale),
-        "events": max(round(39 * scale), 1),
-        "trade": _BLOCKS // 20,
-    }
-    for statement in _STATEMENTS:
-        for name, value in values.items():
-            statement = statement.replace(f":{name}", str(value))
-        async with database.writing() as connection:
-            await connection.exec_driver_sql(statement.replace("%", "%%"))
-    async with database.reading() as connection:
-        automatic = await connection.execution_options(isolation_level="AUTOCOMMIT")
-        await automatic.execute(text("vacuum analyze"))
-
-
-async def count(database: Database) -> dict[str, int]:
-    """The rows of the largest tables."""
-    found = {}
-    async with database.reading() as connection:
-        for table in ("chain_events", "income_accounts", "income_streams"):
-            found[table] = await connection.scalar(text(f"select count(*) from {table}")) or 0
-    return found
+def _replace_rows(sql: psycopg.Connection, table: str, rows: str) -> None:
+    """Write the rows without the write-ahead log, and build the table's indexes afterwards."""
+    indexes = sql.execute(_INDEXES, [table]).fetchall()
+    sql.execute(f"truncate {table}; alter table {table} set unlogged")
+    for name, _, key in indexes:
+        sql.execute(f"alter table {table} drop constraint {name}" if key else f"drop index {name}")
+    sql.execute(f"insert into {table} {rows}")
+    for name, index, key in indexes:
+        sql.execute(f"alter table {table} add constraint {name} {key}" if key else index)

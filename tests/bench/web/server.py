@@ -1,0 +1,38 @@
+"""The application of `rackstream web` with an index that was filled beforehand.
+
+python -m tests.bench.web.server PORT NODE DATABASE DEPLOYMENTS
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from fastapi import FastAPI
+
+from rackstream.chain import deployments
+from rackstream.chain.batches import BatchingClient
+from rackstream.clock import ManualClock
+from rackstream.index.chain_index import ChainIndex
+from rackstream.service.web.server import listen, serve
+from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.web.app import create_app
+
+
+class FilledIndex(ChainIndex):
+    """Does not follow the chain, which lacks the made-up blocks."""
+
+    async def _run(self) -> None:
+        self._is_open = True
+
+
+def create(node: str, database: str, folder: str) -> FastAPI:
+    deployment = deployments.load(Path(folder), LOCAL_CHAIN_ID)
+    client = BatchingClient(node, chain_id=LOCAL_CHAIN_ID)
+    index = FilledIndex(database, client, lambda: deployment, depth=0, poll_seconds=0)
+    # With a clock in the past, a page's time is that of its block.
+    return create_app(client, deployment, ManualClock(0), depth=0, cache_seconds=0, index=index)
+
+
+if __name__ == "__main__":
+    serve(lambda _: create(*sys.argv[2:]), listen("127.0.0.1", int(sys.argv[1])))
