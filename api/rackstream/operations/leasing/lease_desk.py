@@ -9,6 +9,7 @@ from typing import Final
 import httpx
 from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
+from ape.exceptions import ContractLogicError
 
 from rackstream.chain.lease_contract import LeaseOffer, Leases
 from rackstream.chain.views import ClusterSpec, cluster_spec
@@ -16,7 +17,7 @@ from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import NoStatement, NotFound
+from rackstream.errors import ContractReverted, NoStatement, NotFound
 from rackstream.market.lease_book import LeaseBook, PostedLeaseOffer
 from rackstream.market.lease_reader import LeaseReader
 from rackstream.market.statement_collector import AgreedStatement, StatementCollector
@@ -162,9 +163,13 @@ class LeaseDesk:
 
     def pass_rent(self, cluster_id: int, account: AccountAPI) -> int:
         """Pay a cluster's earned rent into its waterfall; returns it in 10⁻⁶ dollars."""
-        if not self.contract.dueUsd6(cluster_id):
+        try:
+            receipt = self._send("passRent", account, cluster_id)
+        except (ContractReverted, ContractLogicError):
+            # Checked afterwards, because a keeper can pass it at any moment.
+            if self.contract.dueUsd6(cluster_id):
+                raise
             return 0
-        receipt = self._send("passRent", account, cluster_id)
         return int(events_of(self.contract, receipt, "RentPassed")[0].amountUsd6)
 
     def pay_refund(self, holder: str, account: AccountAPI) -> int:
