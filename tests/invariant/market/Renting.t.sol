@@ -62,6 +62,8 @@ contract RentingTest is MarketFixture {
         _rent(offer, 0, FIRST, FIRST + 24);
         _expectRange("untilEpoch", FIRST + 23, FIRST + 24, FIRST + 2000);
         _rent(offer, 1, FIRST, FIRST + 23);
+        _expectRange("fromEpoch", type(uint32).max, FIRST, FIRST + 1976);
+        _rent(offer, 1, type(uint32).max, 0);
         _warpTo(FIRST);
         _expectRange("fromEpoch", FIRST, FIRST + 1, FIRST + 1976);
         _rent(offer, 1, FIRST, FIRST + 24);
