@@ -120,7 +120,17 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert 0 <= flow["holders"] - earned < len(said["holders"])
     assert all(h["earnedUsd6"] == h["claimedUsd6"] for h in said["holders"])
     assert all(h["claimableUsd6"] == 0 for h in said["holders"])
-    assert len(said["equations"]) > 30
+    # Five GPUs at $25,000. Two come late, so only the second hour's test passes.
+    steps = [one["text"] for one in said["financingSteps"]]
+    assert [one.split()[2] for one in steps if "acceptance test" in one] == ["fail", "pass"]
+    assert sum("is refused" in one and "excludes" in one for one in steps) == 1
+    assert said["offering"]["releasedUsd6"] == 112_500 * 10**6
+    assert said["offering"]["refundedUsd6"] == 5_625 * 10**6
+    assert said["loan"]["lentUsd6"] == 12_500 * 10**6
+    # An hour of 60 level payments at 9 %: $259 a month.
+    assert flow["tranches"] == said["loan"]["paidUsd6"] == pytest.approx(360_000, rel=0.2)
+    assert 0 <= flow["tranches"] - said["loan"]["claimedUsd6"] <= 2
+    assert len(said["equations"]) > 50
     assert all(equation["holds"] for equation in said["equations"])
     assert (demo.folder / "chart.png").read_bytes().startswith(b"\x89PNG\r\n")
     # Of what customers paid, every unit is somebody's.
@@ -142,6 +152,23 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert "Requests left out for having over 32,768 tokens: 1." in lines
     assert all(str(demo.folder / name) in screen for name in ("chart.png", "report.txt"))
     assert broken_by_demo(demo.folder) == []
+
+
+def test_demo__gpus_never_pass_the_test__refunds_the_escrow_and_lends_nothing(
+    start: Start, tmp_path: Path
+) -> None:
+    trace = tmp_path / "ten minutes.csv"
+    rows = [f"50,{1_600_000_000 + minute * 60},gpu" for minute in range(11)]
+    trace.write_text("\n".join(["value,timestamp_anon,container_ip", *rows]) + "\n")
+    demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10"])
+    assert demo.wait() == 0, demo.text()
+
+    said = summary(demo)
+    offering = said["offering"]
+    assert offering["acceptedGpus"] == offering["escrowUsd6"] == said["loan"]["lentUsd6"] == 0
+    # The supplier keeps what was due on order: 30 % of $22,500.
+    assert offering["subscribedUsd6"] - offering["refundedUsd6"] == 6_750 * 10**6
+    assert "they were not accepted" in demo.text()
 
 
 @pytest.mark.parametrize(
@@ -212,6 +239,8 @@ def test_demo__every_kind_of_process_killed__recovers_and_loses_nothing(
     assert said["succeeded"] is True
     assert said["trace"]["epochsReplayed"] == 9
     assert len(said["epochs"]) == 9
+    assert said["loan"]["lentUsd6"] == 10_000 * 10**6
+    assert said["loan"]["claimedUsd6"] > 0
     died = {"reporter-2", "anvil", "gateway", "upstream", "postgresql"}
     assert said["restarts"].keys() >= died
     assert said["inference"]["requests"] == 9 * 50

@@ -113,6 +113,9 @@ def test_up__until_interrupted__serves_recovers_and_leaves_nothing(
     assert cluster
     assert (records / "31337.json").exists()
     assert is_answering(_printed(up.text(), "a holder's portfolio"))
+    # The loan was taken once, though the node died just after it.
+    (loan,) = _get(f"http://127.0.0.1:{till + 2}/v1/clusters/1/loans")["loans"]
+    assert int(loan["lentUsd6"]) == 36_000 * 10**6
 
     # OpenAI's own client pays by the API key that is printed.
     gateway = f"http://127.0.0.1:{till}"

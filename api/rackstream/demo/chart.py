@@ -1,4 +1,4 @@
-"""The demo's picture: how the GPUs were used, what customers paid, and who earned it.
+"""The demo's picture: how the GPUs were financed and used, what customers paid, and who earned it.
 
 It is made to be read at 900 pixels' width. Its colours are Okabe and Ito's, which people with any
 kind of colour vision can tell apart.
@@ -6,16 +6,16 @@ kind of colour vision can tell apart.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from rackstream.demo.report import DemoResult, earned_usd6, paid_usd6, totals_of
+from rackstream.demo.report import DemoResult, earned_usd6, gpus_in_words, paid_usd6, totals_of
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.formatting import add_up_in_cents, dollars, percent
-from rackstream.types import EPOCH_SECONDS, Epoch
+from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 
 INK, MUTED, GRID = "#1b2733", "#56616d", "#e4e8ec"
 BLUE, ORANGE, GREEN = "#0072b2", "#e69f00", "#009e73"
@@ -23,7 +23,7 @@ SKY, VERMILLION, PURPLE = "#56b4e9", "#d55e00", "#cc79a7"
 HOLDER_COLOURS = (BLUE, ORANGE, GREEN, VERMILLION, PURPLE, SKY)
 
 USD = 10**6
-WIDTH_INCHES, HEIGHT_INCHES, DPI = 9, 7.4, 200
+WIDTH_INCHES, HEIGHT_INCHES, DPI = 9, 9.6, 200
 _NAMES = 0.09
 """Of the width, for the names of who earned."""
 
@@ -71,15 +71,14 @@ def draw(result: DemoResult, path: Path) -> None:
     from matplotlib import pyplot as plt
 
     with mpl.rc_context(STYLE):
-        figure, panels = plt.subplots(2, 2, figsize=(WIDTH_INCHES, HEIGHT_INCHES), dpi=DPI)
+        figure, panels = plt.subplots(3, 2, figsize=(WIDTH_INCHES, HEIGHT_INCHES), dpi=DPI)
         figure.subplots_adjust(
-            left=0.07, right=0.98, top=0.84, bottom=0.115, hspace=0.42, wspace=0.2
+            left=0.07, right=0.965, top=0.88, bottom=0.09, hspace=0.42, wspace=0.2
         )
         _headline(figure, result)
-        _usage(panels[0][0], result)
-        _revenue(panels[0][1], result)
-        _earners(panels[1][0], result)
-        _income(panels[1][1], result)
+        order = (_raised, _usage, _revenue, _loan, _earners, _income)
+        for panel, axes in zip(order, panels.flat, strict=True):
+            panel(axes, result)
         path.parent.mkdir(parents=True, exist_ok=True)
         figure.savefig(path, facecolor="white")
         plt.close(figure)
@@ -87,16 +86,16 @@ def draw(result: DemoResult, path: Path) -> None:
 
 def _headline(figure: Any, result: DemoResult) -> None:
     total, opened = totals_of(result.end), result.scenario.opened
-    figure.text(0.02, 0.95, opened.spec.name, fontsize=15, fontweight="bold")
+    figure.text(0.02, 0.962, opened.spec.name, fontsize=15, fontweight="bold")
     facts = (
-        f"{opened.term('gpuCount')} GPUs",
+        gpus_in_words(result),
         f"{len(result.scenario.epochs)} hours",
         f"{percent(total.available_gpu_seconds, total.contracted_gpu_seconds)} available",
         f"{len(result.end.sales.bills):,} paid requests",
         f"{dollars(sum(paid_usd6(result).values()), decimals=0)} paid",
         f"{dollars(result.end.waterfall.holders_assigned, decimals=0)} to holders",
     )
-    figure.text(0.02, 0.915, escape_dollars("  ·  ".join(facts)), fontsize=9.5, color=MUTED)
+    figure.text(0.02, 0.935, escape_dollars("  ·  ".join(facts)), fontsize=9.5, color=MUTED)
     figure.text(
         0.02,
         0.016,
@@ -194,7 +193,7 @@ def _revenue(axes: Any, result: DemoResult) -> None:
     ended = _shade_run_out(axes, result, last)
     axes.annotate(
         "no new income",
-        (ended, 0.86),
+        (ended, 0.8),
         xycoords=("data", "axes fraction"),
         xytext=(5, 0),
         textcoords="offset points",
@@ -206,23 +205,63 @@ def _revenue(axes: Any, result: DemoResult) -> None:
 def _earners(axes: Any, result: DemoResult) -> None:
     """Where every dollar went."""
     earned = {_EARNERS[who]: amount for who, amount in earned_usd6(result).items() if amount}
-    names, amounts = list(earned), add_up_in_cents(list(earned.values()))
+    _bars(axes, "Who earned it, dollars", earned, {"holders": GREEN, "lenders": PURPLE})
+
+
+def _raised(axes: Any, result: DemoResult) -> None:
+    """What became of the money of investors and lenders."""
+    funding = result.end.funding
+    totals, terms = funding.totals, funding.financing.terms
+    on_order = totals.issued_shares * terms.price_usd6 * terms.on_order_bps // BPS
+    parts = {
+        "shares: paid\non order": on_order,
+        "shares: paid\nafter the test": totals.released_usd6 - on_order,
+        "loan: paid\nafter the test": funding.loan.lent_usd6,
+        "refunded": totals.refunded_usd6,
+    }
+    colours = dict(zip(parts, (GREEN, GREEN, PURPLE, MUTED), strict=True))
+    _bars(axes, "Raised for the GPUs, dollars", parts, colours, decimals=0)
+
+
+def _loan(axes: Any, result: DemoResult) -> None:
+    first, _ = _hours(axes, result, whole=False)
+    counted = [one for one in result.scenario.snapshots if one.epoch is not None]
+    times = [first] + [_time(one.at) for one in counted]
+    due = [0.0] + [one.loan_due_usd6 / USD for one in counted]
+    paid = [0.0] + [one.waterfall.tranches_assigned / USD for one in counted]
+    axes.fill_between(times, paid, color=PURPLE, alpha=0.6, linewidth=0, label="paid to lenders")
+    axes.plot(times, due, color=INK, linewidth=1.2, linestyle="--", label="due")
+    axes.set_title("Interest and principal so far, dollars")
+    axes.set_ylim(0, max(*due, 0.01) * 1.25)
+    _legend(axes)
+
+
+def _bars(
+    axes: Any,
+    title: str,
+    parts_usd6: Mapping[str, int],
+    marked: Mapping[str, str],
+    decimals: int = 2,
+) -> None:
+    """The parts of a whole, by name. Those that are not `marked` with a colour are blue."""
+    names, amounts = list(parts_usd6), add_up_in_cents(list(parts_usd6.values()))
     total, values = max(sum(amounts), 1), [amount / USD for amount in amounts]
-    colours = [GREEN if name == _EARNERS["holders"] else BLUE for name in names]
+    colours = [marked.get(name, BLUE) for name in names]
     axes.barh(names, values, color=colours, alpha=0.8, height=0.62)
     axes.invert_yaxis()
-    # The names take room on the left; the title stays in line with the panel above.
+    # The names take room on the left; the title stays in line with the other panels.
     place = axes.get_position()
     axes.set_position([place.x0 + _NAMES, place.y0, place.width - _NAMES, place.height])
-    axes.set_title("Who earned it, dollars", x=-_NAMES / (place.width - _NAMES))
-    axes.set_xlim(0, max(values, default=1) * 1.8)
+    axes.set_title(title, x=-_NAMES / (place.width - _NAMES))
+    axes.set_xlim(0, max(values, default=1) * 2)
     axes.grid(visible=False)
     axes.set_xticks([])
     axes.spines["bottom"].set_visible(False)
     axes.tick_params(axis="y", length=0, labelcolor=INK)
     for row, amount in enumerate(amounts):
+        part = percent(amount, total, decimals=1)
         axes.annotate(
-            escape_dollars(f"{dollars(amount)}  ({percent(amount, total, decimals=1)})"),
+            escape_dollars(f"{dollars(amount, decimals=decimals)}  ({part})"),
             (amount / USD, row),
             xytext=(5, 0),
             textcoords="offset points",

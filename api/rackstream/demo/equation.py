@@ -17,3 +17,7 @@ class Equation:
 
 def equal(text: str, expected: int, actual: int) -> Equation:
     return Equation(text, f"{expected:,}", f"{actual:,}", expected == actual)
+
+
+def at_most(text: str, limit: int, actual: int) -> Equation:
+    return Equation(text, f"at most {limit:,}", f"{actual:,}", actual <= limit)

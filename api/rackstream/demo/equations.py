@@ -22,6 +22,8 @@ from rackstream.chain.views import (
 )
 from rackstream.demo.equation import Equation, equal
 from rackstream.demo.expected_figures import EpochFigures
+from rackstream.demo.funding import Funding, funding_of
+from rackstream.demo.funding_equations import equations_of_loan, equations_of_offering
 from rackstream.demo.income import income_of
 from rackstream.demo.sales import Sales, equations_of_sales
 from rackstream.demo.scenario import DemoScenario
@@ -67,6 +69,7 @@ class Ending:
     supply: int
     balances: Mapping[Address, int]
     sales: Sales
+    funding: Funding
 
 
 async def ending_of(scenario: DemoScenario) -> Ending:
@@ -135,6 +138,7 @@ async def ending_of(scenario: DemoScenario) -> Ending:
             owner: await scenario.stablecoin.balance_of(owner, block=block) for owner in owners
         },
         sales=sales,
+        funding=await funding_of(client, opened, scenario.financing, newest),
     )
 
 
@@ -164,12 +168,15 @@ def equations_of(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
     """All equations. The demo succeeds only if all of them hold."""
+    opened, dues = scenario.opened, [one.loan_due_usd6 for one in scenario.snapshots]
     return [
         *_measuring(scenario, end, expected),
         *equations_of_sales(end.sales),
         *_paying(scenario, end, expected),
         *_streaming(end),
-        *_custody(scenario.opened, end),
+        *_custody(opened, end),
+        *equations_of_offering(end.funding, opened.term("gpuCount"), expected.values(), end.supply),
+        *equations_of_loan(end.funding, opened, end.at, end.waterfall.tranches_assigned, dues),
     ]
 
 
@@ -347,7 +354,11 @@ def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
             end.stream.funded_usd6 - claimed,
             end.balances[opened.share],
         ),
-        equal("stablecoin of the holders = claimed", claimed, received),
+        equal(
+            "stablecoin of the holders = claimed + refunded",
+            claimed + end.funding.holders_refunded_usd6,
+            received,
+        ),
         equal(
             "stablecoin of the operator = paid to it",
             state.operator_paid,

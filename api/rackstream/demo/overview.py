@@ -10,10 +10,19 @@ from rich.markup import escape
 from rich.table import Table
 
 from rackstream.demo.equation import Equation
-from rackstream.demo.report import DemoResult, earned_usd6, paid_usd6, tenths, totals_of
+from rackstream.demo.report import (
+    DemoResult,
+    earned_usd6,
+    gpus_in_words,
+    paid_usd6,
+    tenths,
+    totals_of,
+)
 from rackstream.formatting import add_up_in_cents, dollars, exact_dollars, percent
 from rackstream.localnet import dev_accounts
+from rackstream.localnet.local_financing import PERIODS
 from rackstream.localnet.request_plan import MAX_TOKENS
+from rackstream.types import BPS
 
 WIDTH = 80
 """Columns at most, however wide the terminal is."""
@@ -41,10 +50,11 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
         f" {_duration(result.seconds)}\n",
         highlight=False,
     )
+    _section("Who paid for the GPUs", _amounts(_raised(result), width), output)
     contracted = total.contracted_gpu_seconds
     measured = _table(width)
     for what, value in (
-        ("GPUs", f"{opened.term('gpuCount'):,}, for {tenths(contracted, 3_600)} GPU-hours"),
+        ("hardware", f"{gpus_in_words(result)}, for {tenths(contracted, 3_600)} GPU-hours"),
         ("availability", percent(total.available_gpu_seconds, contracted)),
         ("utilisation", percent(total.busy_gpu_seconds, contracted)),
         ("energy", f"{tenths(total.energy_wh, 1_000)} kWh, modelled from utilisation"),
@@ -63,6 +73,12 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
 
 def notes(result: DemoResult) -> Iterator[str]:
     """What else a reader has to know: what was left out, what had to be done again."""
+    funding = result.end.funding
+    if not funding.totals.accepted_gpus:
+        yield (
+            "In no hour were 95 % of the GPUs available, so they were not accepted: the holders got"
+            f" {dollars(funding.holders_refunded_usd6)} back, and nothing was lent."
+        )
     if result.skipped_epochs:
         yield f"Hours of the trace left out, as asked: {result.skipped_epochs}."
     yield from result.trace.notes
@@ -81,6 +97,26 @@ def notes(result: DemoResult) -> Iterator[str]:
     if result.restarts:
         restarts = ", ".join(f"{name} {count}×" for name, count in result.restarts.items())
         yield f"Processes that died and were restarted, without loss: {restarts}."
+
+
+def _raised(result: DemoResult) -> list[tuple[str, str, int]]:
+    funding = result.end.funding
+    investors = funding.subscriptions.values()
+    allotted = sum(one.is_allotted for one in investors)
+    refused = sum(not one.shares for one in investors)
+    refunded = len(investors) - allotted - refused
+    return [
+        (
+            "shares",
+            f"{allotted} investors; {refused} more refused, {refunded} refunded",
+            funding.totals.released_usd6,
+        ),
+        (
+            "loan",
+            f"{percent(funding.loan.terms.rate_bps, BPS)} a year, over {PERIODS} months",
+            funding.loan.lent_usd6,
+        ),
+    ]
 
 
 def _paid(result: DemoResult) -> list[tuple[str, str, int]]:

@@ -83,9 +83,11 @@ def totals_of(end: Ending) -> ClusterFigures:
 
 def print_report(result: DemoResult, output: Console) -> None:
     """Print all tables and the conservation equation."""
+    output.print(_financing_table(result))
     output.print(_epoch_table(result))
     output.print(_inference_table(result))
     output.print(_waterfall_table(result))
+    output.print(_loan_table(result))
     output.print(_holder_table(result))
     for table in _way_tables(result.way):
         output.print(table)
@@ -106,6 +108,33 @@ def conservation(result: DemoResult) -> str:
         f" + reserve {state.reserve_assigned:,} + claimed by holders {claimed:,}"
         f" + fractions of a unit still theirs {rest:,} + undistributed {state.undistributed:,}"
     )
+
+
+def _financing_table(result: DemoResult) -> Table:
+    table = Table(title="Offering and loan", title_justify="left")
+    table.add_column("time (UTC)", no_wrap=True)
+    table.add_column("step")
+    for at, words in result.scenario.financing_steps:
+        table.add_row(hour(at)[5:], words)
+    return table
+
+
+def _loan_table(result: DemoResult) -> Table:
+    funding = result.end.funding
+    last = next(one for one in reversed(result.scenario.snapshots) if one.epoch is not None)
+    table = Table(title="Loan", title_justify="left", show_header=False)
+    table.add_column("what")
+    table.add_column("dollars", justify="right")
+    for what, amount in (
+        ("lent", funding.loan.lent_usd6),
+        ("interest and principal due by the end of the trace", last.loan_due_usd6),
+        ("of that paid by the waterfall", funding.loan.booked_usd6),
+        ("of that claimed by the lenders", funding.loan.claimed_usd6),
+        ("interest, with the two days without income", funding.loan.interest_usd6),
+        ("debt after these days", funding.debt_usd6),
+    ):
+        table.add_row(what, exact_dollars(amount))
+    return table
 
 
 def _epoch_table(result: DemoResult) -> Table:
@@ -200,6 +229,12 @@ def tenths(value: int, unit: int) -> str:
     return f"{scaled // 10:,}.{scaled % 10}"
 
 
+def gpus_in_words(result: DemoResult) -> str:
+    """The cluster's GPUs, and those of the trace if they do not all run at once."""
+    count, recorded = result.scenario.opened.term("gpuCount"), len(result.trace.series)
+    return f"{count:,} GPUs" if count == recorded else f"{recorded:,} GPUs, {count:,} at once"
+
+
 def paid_usd6(result: DemoResult) -> dict[str, int]:
     """Customers' payments without unused parts, by kind, in 10⁻⁶ dollars."""
     sales = result.end.sales
@@ -242,7 +277,7 @@ _LINE_WORDS = {
     "received": "in: leases and inference, paid by customers",
     "operatorEarned": "operator: power and running costs that are final",
     "escrowed": "escrowed: for the operator, until costs are final",
-    "tranches": "lenders",
+    "tranches": "lenders: interest and principal",
     "reserve": "replacement reserve",
     "holders": "holders, streamed by the second",
     "undistributed": "not yet distributed",
@@ -319,6 +354,8 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
             "gpuCount": scenario.opened.term("gpuCount"),
             "priceUsd6PerBusyGpuHour": scenario.price_usd6,
         },
+        **end.funding.to_json(),
+        "financingSteps": [{"at": at, "text": words} for at, words in scenario.financing_steps],
         "availabilityBps": total.available_gpu_seconds * 10_000 // contracted,
         "meanUtilisationBps": total.busy_gpu_seconds * 10_000 // contracted,
         "energy": {"wattHours": total.energy_wh, "source": "modelled"},
@@ -380,6 +417,8 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
                 "epoch": one.epoch,
                 "leasesUsd6": json_integer(one.leased_usd6),
                 "inferenceUsd6": json_integer(one.inference_usd6),
+                "loanDueUsd6": json_integer(one.loan_due_usd6),
+                "loanPaidUsd6": json_integer(one.waterfall.tranches_assigned),
                 "streamedUsd6PerHour": json_integer(one.rate_usd6_per_hour),
                 "earnedUsd6": [json_integer(amount) for amount in one.earned_usd6],
             }

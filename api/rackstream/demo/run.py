@@ -1,7 +1,7 @@
 """Runs the demo.
 
 1. Read the traces. Invalid files are refused before anything is started.
-2. Start anvil and PostgreSQL, and set up a live cluster.
+2. Start anvil and PostgreSQL, offer a cluster's shares and take it live.
 3. Start reporters, agents, a model's server and a gateway. Replay the traces epoch by epoch, then
    let the holders' stream run out.
 4. Stop all processes, check the equations, write chart, summary and report, print the overview.
@@ -30,7 +30,13 @@ from rackstream.demo.equations import Ending, ending_of, equations_of
 from rackstream.demo.expected_figures import EpochFigures, expected_figures, last_epoch
 from rackstream.demo.overview import print_overview
 from rackstream.demo.report import DemoResult, print_report, write_report, write_summary
-from rackstream.demo.scenario import CONFIRMATIONS, DemoScenario, ScenarioFailure, Snapshot
+from rackstream.demo.scenario import (
+    CONFIRMATIONS,
+    RUN_OUT_SECONDS,
+    DemoScenario,
+    ScenarioFailure,
+    Snapshot,
+)
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.errors import TableRefused
 from rackstream.formatting import dollars, percent
@@ -40,6 +46,7 @@ from rackstream.localnet.anvil_installation import ensure_anvil
 from rackstream.localnet.cluster_setup import LocalCluster
 from rackstream.localnet.inference_customers import InferenceCustomers
 from rackstream.localnet.local_chain import LocalChain
+from rackstream.localnet.local_financing import OFFERING_SECONDS
 from rackstream.localnet.postgres import Postgres
 from rackstream.localnet.processes import (
     Supervisor,
@@ -63,7 +70,7 @@ MAX_WATTS = 700
 
 AGENTS = 4
 SET_UP_SECONDS = 1_800
-"""Time between the chain's start and the first sample. It must be less than an hour."""
+"""Time for the set-up, besides the days of the offering. It must be less than an hour."""
 
 SERVICE_POLL_MS = 50
 COLLECT_SECONDS = 1
@@ -154,7 +161,7 @@ def _run(
             free_ports(1)[0],
             workspace.state / "anvil.json",
             workspace.logs / "anvil.log",
-            genesis_time=anchor - SET_UP_SECONDS,
+            genesis_time=anchor - SET_UP_SECONDS - OFFERING_SECONDS,
             confirmations=CONFIRMATIONS,
         )
         anvil.start()
@@ -176,7 +183,7 @@ def _run(
             # Safe, because no other gateway can collect these customers' balances first.
             credit_usd6=cluster_setup.INFERENCE_FUNDS_USD6,
         )
-        opened = _open(trace, anvil, anchor, workspace, gateway, display)
+        opened = _open(trace, anvil, anchor, epochs, workspace, gateway, display)
         stack = ServiceProcesses(
             opened,
             supervisor,
@@ -226,10 +233,12 @@ def _open(
     trace: Trace,
     anvil: Anvil,
     anchor: int,
+    epochs: int,
     workspace: Workspace,
     gateway: GatewayOptions,
     display: ProgressDisplay,
 ) -> LocalCluster:
+    ends_at = anchor + epochs * EPOCH_SECONDS
     task = display.task("setting the cluster up", cluster_setup.STEPS + 1)
     display.step(task, "connecting", advance=0)
     with cluster_setup.connected(anvil.url):
@@ -240,6 +249,9 @@ def _open(
             workspace.state / "deployments",
             anchor_ms=anchor * 1_000,
             is_repeated=False,
+            until_ms=ends_at * 1_000,
+            # While the stream runs out: GPUs that were never accepted are refunded before the end.
+            deliver_by=ends_at + RUN_OUT_SECONDS // 2,
             idle_watts=IDLE_WATTS,
             max_watts=MAX_WATTS,
             fleet=gateway.fleet,

@@ -10,14 +10,16 @@ For each epoch of the trace:
    the next reporter can propose instead of a dead one.
 4. Customers pay their leases for the measured billable GPU time.
 5. The income is distributed, and the holders' part starts streaming.
-6. A snapshot is taken.
+6. Until the GPUs pass the acceptance test, it is evaluated. Then escrow and lenders pay the
+   supplier. From then on, the lenders' part of the income is booked.
+7. A snapshot is taken.
 
 The node can die at any time and restart from its newest checkpoint. Anything with a deadline is
 therefore in a checkpoint before the clock moves on: x402 payments, which are valid for a minute,
 and reports. Extra blocks after each checkpoint make collections final for the gateway.
 
 After the last epoch the scenario waits until everything is on chain. Then the services stop, and
-two days pass in which the stream runs out and all holders claim.
+two days pass in which the stream runs out and all holders and lenders claim.
 """
 
 from __future__ import annotations
@@ -37,6 +39,7 @@ from rackstream.errors import RackstreamError
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import SHARE, LocalCluster
 from rackstream.localnet.dev_accounts import Account
+from rackstream.localnet.financiers import Financiers
 from rackstream.localnet.inference_customers import Charged, InferenceCustomers
 from rackstream.localnet.lease_customers import LeaseCustomers
 from rackstream.localnet.local_chain import LocalChain
@@ -77,6 +80,7 @@ class Snapshot:
         epoch: The epoch that just became final; None after the trace.
         reading: The oracle's totals.
         leased_usd6: Total lease payments.
+        loan_due_usd6: Total interest and principal that have fallen due.
         rate_usd6_per_hour: Current stream to all holders, rounded down.
         earned_usd6: Total earnings of each holder, in the order of `dev_accounts.HOLDERS`.
     """
@@ -86,6 +90,7 @@ class Snapshot:
     reading: MeterReading
     waterfall: WaterfallState
     leased_usd6: int
+    loan_due_usd6: int
     rate_usd6_per_hour: int
     earned_usd6: tuple[int, ...]
 
@@ -135,6 +140,16 @@ class DemoScenario:
         self.waterfall = Waterfall(client, self.opened.waterfall)
         self.stablecoin = Stablecoin(client, self.opened.stablecoin)
         self.lease_customers = LeaseCustomers(self.opened, self.chain, self.price_usd6)
+        assert self.opened.financing is not None, "the demo's cluster is offered"
+        self.financing = self.opened.financing
+        self.financing_steps = list(self.financing.steps)
+        self._financiers = Financiers(
+            self.opened.cluster_id,
+            self.financing,
+            self.chain,
+            dev_accounts.LENDERS,
+            lambda at, words: self.financing_steps.append((at, words)),
+        )
         self._agenda = self._planned()
 
     # -- steps ------------------------------------------------------------------------------------
@@ -152,6 +167,7 @@ class DemoScenario:
                 await self._until_collected()
             await self.lease_customers.pay(await self._reading())
             await self.lease_customers.distribute()
+            await self._financiers.after_epoch()
             await self._look(epoch)
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
@@ -171,6 +187,7 @@ class DemoScenario:
         await self._kept(partial(self.chain.move_to, ended_at + RUN_OUT_SECONDS))
         for holder in dev_accounts.HOLDERS:
             await self._claim(holder)
+        await self._financiers.pay_out()
         await self.chain.checkpoint()
         await self._look(None)
 
@@ -325,12 +342,14 @@ class DemoScenario:
     async def _look(self, epoch: int | None) -> None:
         earned = tuple([await self._earned(holder) for holder in dev_accounts.HOLDERS])
         stream = await self.chain.retry(self.share.stream_state)
+        now = await self.chain.now()
         snapshot = Snapshot(
-            at=await self.chain.now(),
+            at=now,
             epoch=epoch,
             reading=await self._reading(),
             waterfall=await self._state(),
             leased_usd6=self.lease_customers.paid_usd6,
+            loan_due_usd6=await self._financiers.due_usd6(now),
             rate_usd6_per_hour=stream.rate_per_second * EPOCH_SECONDS // RATE_SCALE,
             earned_usd6=earned,
         )

@@ -6,6 +6,7 @@ import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,10 +16,11 @@ from rackstream.domain.payments.prices import Price, Quote
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.dev_accounts import Account
+from rackstream.localnet.local_financing import OFFERED_SHARES, SUBSCRIPTIONS, LocalFinancing
 from rackstream.operations.cluster_file import ClusterFile
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
-from rackstream.types import Address, ClusterId
+from rackstream.types import UINT64_MAX, Address, ClusterId
 
 if TYPE_CHECKING:
     from ape.api import AccountAPI
@@ -32,10 +34,6 @@ YEAR_SECONDS = 365 * 86_400
 
 PRICE_PER_GPU_USD6 = 25_000 * USD
 """What one used H100 cost in 2026, installed."""
-
-AUTHORISED_SHARES = 1_000_000 * SHARE
-ALLOCATIONS = (400_000 * SHARE, 250_000 * SHARE, 200_000 * SHARE, 100_000 * SHARE, 50_000 * SHARE)
-"""Shares of the first five holders. The sixth one buys from the others."""
 
 CUSTOMER_FUNDS_USD6 = 10**9 * USD
 
@@ -53,7 +51,7 @@ PRICE = Price(30 * USD, 60 * USD)
 requests was recorded.
 """
 
-STEPS = 8
+STEPS = 9
 OnStep = Callable[[str], None]
 
 
@@ -74,6 +72,8 @@ class LocalCluster:
     share: Address
     gpus: GpuSet
     spec: ClusterFile
+    financing: LocalFinancing | None = None
+    """None unless this run has offered the shares."""
 
     def term(self, field: str) -> int:
         """A numeric field of the specification."""
@@ -82,21 +82,32 @@ class LocalCluster:
         return value
 
 
-def cluster_of(gpus: GpuSet, *, max_watts: int, idle_watts: int) -> ClusterFile:
+def gpus_at_once(gpus: GpuSet, until_ms: int) -> int:
+    """The most GPUs that are in service together before a Unix millisecond."""
+    changes = [(gpu.from_ms, 1) for gpu in gpus] + [(gpu.until_ms, -1) for gpu in gpus]
+    return max(accumulate(change for at, change in sorted(changes) if at < until_ms), default=1)
+
+
+def cluster_of(
+    gpus: GpuSet, *, max_watts: int, idle_watts: int, until_ms: int = UINT64_MAX
+) -> ClusterFile:
     """The specification of a cluster with the trace's GPUs.
 
+    - As many GPUs as run at once before `until_ms`. A trace's containers come and go: counted one
+      by one, they would fail the acceptance test.
     - H100s with a PUE of 1.3, at $0.0929 per kWh.
     - Other costs are $0.05 per GPU-hour instead of a full rack's $0.25, because the recorded
       cluster is idle for most of a day and could not pay for its nights.
     - The reserve gets a twentieth of what the operator leaves, until it has a fifth of the price.
     """
-    price = PRICE_PER_GPU_USD6 * len(gpus)
+    count = gpus_at_once(gpus, until_ms)
+    price = PRICE_PER_GPU_USD6 * count
     spec: dict[str, bytes | int] = {
         "gpuModel": word_of("H100-SXM5-80GB"),
         "region": word_of("eu-north-1"),
         "gpuSetRoot": bytes(gpus.root),
         "documentsRoot": bytes(32),
-        "gpuCount": len(gpus),
+        "gpuCount": count,
         "gpuMaxPowerWatts": max_watts,
         "gpuIdlePowerWatts": idle_watts,
         "pueBps": 13_000,
@@ -107,7 +118,7 @@ def cluster_of(gpus: GpuSet, *, max_watts: int, idle_watts: int) -> ClusterFile:
         "pricePaidUsd6": price,
         "reserveTargetUsd6": price // 5,
     }
-    return ClusterFile("Rackstream Cluster 1", "RACK1", None, AUTHORISED_SHARES, spec, gpus)
+    return ClusterFile("Rackstream Cluster 1", "RACK1", None, OFFERED_SHARES * SHARE, spec, gpus)
 
 
 @contextmanager
@@ -134,6 +145,8 @@ def open_cluster(
     *,
     anchor_ms: int,
     is_repeated: bool,
+    until_ms: int = UINT64_MAX,
+    deliver_by: int | None,
     idle_watts: int,
     max_watts: int,
     fleet: Path,
@@ -143,15 +156,19 @@ def open_cluster(
     """Set up a live cluster with the trace's GPUs, its holders, customers and prices.
 
     The operator's quote for the server at `upstream_url` is written to `fleet`. Ape must be
-    connected to a chain whose time is within the hour before `anchor_ms`. Raises RackstreamError
-    and ape's errors, as the commands do.
+    connected. Raises RackstreamError and ape's errors, as the commands do.
+
+    Args:
+        anchor_ms, until_ms: Start and end of the replay. The set-up must end in the hour before.
+        deliver_by: Delivery date of the offering, which moves the chain's clock on by
+            OFFERING_SECONDS. None leaves the clock alone: the issuer hands out the shares.
     """
     from ape import accounts
 
+    from rackstream.localnet.offering_setup import OfferingSetup, admit
     from rackstream.localnet.reporter_setup import account_of, set_up
-    from rackstream.operations import admission as attestations
-    from rackstream.operations import clusters, payments
-    from rackstream.operations.deployment import network, roles, rollout
+    from rackstream.operations import payments
+    from rackstream.operations.deployment import rollout
     from rackstream.operations.deployment.record import Record
 
     actors = accounts.test_accounts
@@ -185,7 +202,10 @@ def open_cluster(
         actors[dev_accounts.ORACLE_ADMIN],
     )
 
-    on_step(f"registering a cluster of {len(trace.series)} GPUs")
+    on_step(f"admitting {len(dev_accounts.HOLDERS)} investors")
+    for holder in dev_accounts.HOLDERS:
+        admit(system, holder)
+
     cluster_id = ClusterId(int(system.registry.clusterCount()) + 1)
     gpus = gpu_set_of_trace(
         cluster_id,
@@ -194,44 +214,21 @@ def open_cluster(
         anchor_ms=anchor_ms,
         is_repeated=is_repeated,
     )
-    cluster = cluster_of(gpus, max_watts=max_watts, idle_watts=idle_watts)
-    issuer, operator = actors[dev_accounts.ISSUER], actors[dev_accounts.OPERATOR]
-    clusters.register_cluster(
-        record, system, cluster, str(issuer.address), actors[dev_accounts.REGISTRAR]
-    )
-    clusters.appoint(system, roles.OPERATOR, cluster_id, str(operator.address), issuer)
-    clusters.appoint(
-        system,
-        roles.TRUSTEE,
-        cluster_id,
-        str(actors[dev_accounts.TRUSTEE].address),
-        actors[dev_accounts.REGISTRAR],
-    )
-
-    on_step(f"admitting {len(dev_accounts.HOLDERS)} investors")
-    now = network.newest_time()
-    for number, holder in enumerate(dev_accounts.HOLDERS):
-        admission = attestations.Admission(
-            holder.address,
-            attestations.investor_id_of(holder.name, "a demo keeps no secrets"),
-            528,
-            attestations.InvestorClass.PROFESSIONAL
-            if number
-            else attestations.InvestorClass.INSTITUTION,
-            now,
-            now + 10 * YEAR_SECONDS,
-        )
-        attestations.admit(system, admission, actors[dev_accounts.KYC_PROVIDER])
-
-    on_step("issuing shares")
-    allocations = {
-        str(holder.address): units
-        for holder, units in zip(dev_accounts.HOLDERS, ALLOCATIONS, strict=False)
-    }
-    clusters.issue_shares(record, system, cluster_id, allocations, issuer)
-
-    on_step("going live")
-    clusters.go_live(system, cluster_id, issuer)
+    cluster = cluster_of(gpus, max_watts=max_watts, idle_watts=idle_watts, until_ms=until_ms)
+    financing = None
+    if deliver_by is None:
+        on_step(f"issuing the shares of {cluster.spec['gpuCount']!r} GPUs")
+        _hand_out_shares(record, cluster)
+    else:
+        on_step(f"offering the shares of {cluster.spec['gpuCount']!r} GPUs")
+        setup = OfferingSetup(record, cluster, deliver_by)
+        setup.offer()
+        on_step("investors subscribe; a holding rule refuses one")
+        setup.subscribe()
+        on_step("issuing shares; one investor is refunded")
+        setup.allot()
+        on_step("agreeing on a loan, going live")
+        financing = setup.go_live()
 
     on_step("funding the customers")
     for customer in dev_accounts.CUSTOMERS:
@@ -241,7 +238,7 @@ def open_cluster(
         )
 
     on_step("setting up inference payments")
-    _sell(record, cluster_id, fleet, upstream_url, operator)
+    _sell(record, cluster_id, fleet, upstream_url, actors[dev_accounts.OPERATOR])
     for customer, session in zip(
         dev_accounts.DEPOSITORS,
         dev_accounts.session_keys(len(dev_accounts.DEPOSITORS)),
@@ -251,7 +248,25 @@ def open_cluster(
         payments.deposit(system, INFERENCE_FUNDS_USD6, customer.address, payer)
         authorise(system, session, INFERENCE_FUNDS_USD6, payer)
     first_epoch = int(system.registry.cluster(cluster_id).firstEpoch)
-    return opened_of(record.deployment, gpus, cluster, first_epoch)
+    return replace(opened_of(record.deployment, gpus, cluster, first_epoch), financing=financing)
+
+
+def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
+    """Register the cluster and take it live without an offering."""
+    from ape import accounts
+
+    from rackstream.operations import clusters
+    from rackstream.operations.deployment import roles
+
+    system, actors = record.system(), accounts.test_accounts
+    issuer, registrar = actors[dev_accounts.ISSUER], actors[dev_accounts.REGISTRAR]
+    registered = clusters.register_cluster(record, system, cluster, str(issuer.address), registrar)
+    cluster_id, trustee = registered.cluster_id, str(actors[dev_accounts.TRUSTEE].address)
+    clusters.appoint(system, roles.OPERATOR, cluster_id, dev_accounts.operator().address, issuer)
+    clusters.appoint(system, roles.TRUSTEE, cluster_id, trustee, registrar)
+    allocations = {str(holder.address): whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
+    clusters.issue_shares(record, system, cluster_id, allocations, issuer)
+    clusters.go_live(system, cluster_id, issuer)
 
 
 def opened_of(
@@ -273,7 +288,7 @@ def opened_of(
         stablecoin=deployment.stablecoin_address(),
         share=deployment.share_of(cluster_id),
         gpus=gpus,
-        spec=replace(cluster, issuer=Account(dev_accounts.ISSUER, "issuer").address),
+        spec=cluster,
     )
 
 

@@ -59,6 +59,7 @@ def connection_info(
         ("the same with vouchers", _chat(gateway, key)),
         ("console", _command("console", "--network", f"ethereum:local:{rpc_url}")),
         ("a holder, in it", f'portfolio("{dev_accounts.HOLDERS[0].address}")'),
+        ("shares and loans, in it", "offerings(); loans()"),
         ("payments, in it", f"inference({opened.cluster_id})"),
         ("trace a request, in it", f'trace("<Receipt-Id>", "{gateway.url}")'),
         ("check every dollar", _audit(opened.chain_id, rpc_url, deployments, first, gateway.url)),

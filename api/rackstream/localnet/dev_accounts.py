@@ -17,6 +17,9 @@ from rackstream.types import Address
 
 DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = range(7)
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
+"""If the cluster's shares are offered, ISSUER is its sponsor."""
+LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
+"""Second offices: commands can sign only with ape's test accounts, and all have a role."""
 _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10
@@ -70,6 +73,11 @@ GATEWAY = Account(28, "gateway")
 
 MODEL_OWNER = Account(29, "model owner")
 """The owner of the registered model."""
+
+SUPPLIER, REFUSED_INVESTOR, REFUNDED_INVESTOR = _accounts(
+    50, ("supplier", "Gorse Holdings", "Hazel Partners")
+)
+LENDERS = _accounts(53, ("Ivy Credit", "Juniper Bank"))
 
 KEEPER_ACCOUNT = Account(KEEPER, "keeper")
 """An account without any role, for calls that are open to everybody."""

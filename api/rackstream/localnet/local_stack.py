@@ -1,9 +1,9 @@
 """Runs the whole system on one machine, for `rackstream up`.
 
 1. Start anvil (or use the node at RPC_URL) and PostgreSQL (or use DATABASE_URL). Deploy the
-   contracts and register a cluster with the trace's GPUs. Each GPU repeats its recorded series.
-2. Start reporters, agents, a keeper, a language model's server and a gateway. With our own anvil
-   the chain starts some hours in the past: catch up with the present.
+   contracts and offer a cluster with the trace's GPUs. Each GPU repeats its recorded series.
+2. Start reporters, agents, a language model's server and a gateway. With our own anvil the cluster
+   went live some hours ago: catch up with the present, and take the loan. Then start the keeper.
 3. Continue in real time. The chain's clock follows the machine's. Customers send recorded requests
    and pay for each, and pay their leases when an epoch becomes final. The keeper distributes all
    income. Processes that die are restarted.
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -30,17 +30,19 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import MetricsOracle, Waterfall
 from rackstream.domain.signing.codec import to_hex
-from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
+from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import RackstreamError
-from rackstream.formatting import dollars
+from rackstream.formatting import SECONDS_A_DAY, dollars
 from rackstream.localnet import cluster_setup, dev_accounts, saved_run
 from rackstream.localnet.anvil import Anvil, NodeGone, RpcRefused
 from rackstream.localnet.anvil_installation import ensure_anvil
+from rackstream.localnet.catching_up import CATCH_UP_EPOCHS, catch_up, pass_downtime
 from rackstream.localnet.cluster_setup import INFERENCE_FUNDS_USD6, USD, LocalCluster
 from rackstream.localnet.connection_info import connection_info
 from rackstream.localnet.inference_customers import InferenceCustomers
 from rackstream.localnet.lease_customers import LeaseCustomers
 from rackstream.localnet.local_chain import LocalChain
+from rackstream.localnet.local_financing import OFFERING_SECONDS
 from rackstream.localnet.postgres import ExternalPostgres, Postgres
 from rackstream.localnet.processes import (
     STOP_SECONDS,
@@ -58,17 +60,15 @@ from rackstream.recordings.files import load_llm_trace, load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.recordings.synthetic import self_made_trace
-from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, LOCAL_CHAIN_ID, ClusterId, Epoch
+from rackstream.types import EPOCH_SECONDS, LOCAL_CHAIN_ID, ClusterId
 
 AGENTS = 2
-CATCH_UP_EPOCHS = 3
 IDLE_WATTS = 100
 MAX_WATTS = 700
 POLL_MS = 100
 
 _TICK_SECONDS = 2
 _CHECKPOINT_SECONDS = 30
-_CATCH_UP_SECONDS = 180
 _BACKLOG_SECONDS = 15
 """Between two messages about missed hours that are not reported yet."""
 
@@ -77,6 +77,9 @@ CONFIRMATIONS = 32
 _COLLECT_SECONDS = 15
 
 _DISTRIBUTE_SECONDS = 30
+
+_DELIVERY_SECONDS = 30 * SECONDS_A_DAY
+"""How long after going live GPUs can be accepted, and money lent."""
 
 _BUY_SECONDS = 3
 """Pause between two requests of the customers."""
@@ -194,7 +197,6 @@ def _run(
             silent_until_ms=0 if saved is None else now * 1_000,
         )
         stack.start_agents(agents, telemetry, lambda name: say(f"{name} is running"))
-        stack.start_keeper(_DISTRIBUTE_SECONDS, lambda name: say(f"{name} is running"))
         stack.start_gateway(gateway, lambda name: say(f"{name} is ready"))
         stack.start_web(options.web_port, lambda name: say(f"{name} is ready"))
         try:
@@ -277,7 +279,7 @@ def _node(
         options.anvil_port,
         options.workspace.state / "anvil.json",
         options.workspace.logs / "anvil.log",
-        genesis_time=anchor - EPOCH_SECONDS // 2,
+        genesis_time=anchor - EPOCH_SECONDS // 2 - OFFERING_SECONDS,
         confirmations=CONFIRMATIONS,
     )
     anvil.start()
@@ -330,6 +332,8 @@ def _open(
             options.deployments,
             anchor_ms=anchor * 1_000,
             is_repeated=True,
+            # An offering takes days, and the clock of another's node is not ours to move.
+            deliver_by=anchor + _DELIVERY_SECONDS if isinstance(node, Anvil) else None,
             idle_watts=IDLE_WATTS,
             max_watts=MAX_WATTS,
             fleet=gateway.fleet,
@@ -419,12 +423,13 @@ async def _live(
             await lease_customers.resume()
             reading = await chain.retry(lambda: oracle.reading(opened.cluster_id))
             counted = max(counted, reading.epoch)
-            await _pass_downtime(chain, settle, lambda: counted, say)
+            await pass_downtime(chain, settle, lambda: counted, say)
         elif isinstance(node, Anvil):
-            await _catch_up(opened, chain, settle, lambda: counted, say)
+            await catch_up(opened, chain, settle, lease_customers.distribute, lambda: counted, say)
             if options.is_continuable:
                 _save(opened, options)
                 say("state saved: the next run continues this one")
+        stack.start_keeper(_DISTRIBUTE_SECONDS, lambda name: say(f"{name} is running"))
         # Lines instead of a table, so that addresses can be copied from a narrow terminal.
         posts = connection_info(
             opened,
@@ -482,61 +487,3 @@ async def _buy(
         except (ProcessFailure, RackstreamError) as failure:
             say(str(failure))
         await asyncio.sleep(_BUY_SECONDS)
-
-
-async def _catch_up(
-    opened: LocalCluster,
-    chain: LocalChain,
-    settle: Callable[[], Awaitable[None]],
-    counted: Callable[[], int],
-    say: Callable[[str], None],
-) -> None:
-    """Replay the past hours as fast as the reporters can process them."""
-    for epoch in range(opened.first_epoch, epoch_at(int(time.time()))):
-        say(f"catching up: epoch {epoch}")
-        await _until_final(Epoch(epoch), epoch_end(Epoch(epoch)) + 1, chain, settle, counted)
-    await chain.move_to(int(time.time()))
-    await chain.checkpoint()
-
-
-async def _pass_downtime(
-    chain: LocalChain,
-    settle: Callable[[], Awaitable[None]],
-    counted: Callable[[], int],
-    say: Callable[[str], None],
-) -> None:
-    """Move the chain's clock from the end of the last run to now.
-
-    Missed hours are reported in the background: each needs its own report, and there can be
-    thousands.
-    """
-    last = epoch_at(await chain.now())
-    if last - counted() <= CATCH_UP_EPOCHS and last < epoch_at(int(time.time())):
-        # Energy must be reported within a day, so report this hour before the clock jumps.
-        await _until_final(last, epoch_end(last) + CLOSE_SECONDS, chain, settle, counted)
-    await chain.move_to(int(time.time()))
-    await chain.checkpoint()
-    missed = epoch_at(int(time.time())) - 1 - counted()
-    if missed > 0:
-        say(f"{missed:,} missed hours count as downtime; they are reported in the background")
-
-
-async def _until_final(
-    epoch: Epoch,
-    at: int,
-    chain: LocalChain,
-    settle: Callable[[], Awaitable[None]],
-    counted: Callable[[], int],
-) -> None:
-    """Move the clock to `at` and wait until the epoch is final. Raises ProcessFailure."""
-    deadline = time.monotonic() + _CATCH_UP_SECONDS
-    while counted() < epoch:
-        if time.monotonic() > deadline:
-            raise ProcessFailure(
-                f"epoch {epoch} did not become Final within {_CATCH_UP_SECONDS} seconds"
-            )
-        # A restarted node can be back before the epoch's end.
-        await chain.move_to(min(at, int(time.time())))
-        await settle()
-        await asyncio.sleep(0.1)
-    await chain.checkpoint()

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from fractions import Fraction
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 
+from rackstream.chain.finance_views import LoanState, LoanTerms, OfferingTotals, Subscription
 from rackstream.chain.views import (
     EARNED_SCALE,
     AccountState,
@@ -18,6 +20,8 @@ from rackstream.chain.views import (
 )
 from rackstream.demo.equations import Ending, HolderResult, equations_of, operating_cost_usd6
 from rackstream.demo.expected_figures import EpochFigures
+from rackstream.demo.funding import Funding, LoanMovement
+from rackstream.demo.funding_equations import equations_of_offering, exact_interest
 from rackstream.demo.scenario import DemoScenario
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.localnet import dev_accounts as actors
@@ -27,6 +31,8 @@ from rackstream.localnet.cluster_setup import (
     LocalCluster,
 )
 from rackstream.localnet.lease_customers import bill_usd6
+from rackstream.localnet.local_financing import SUBSCRIPTIONS, TABLE, LocalFinancing
+from rackstream.operations.raising.offering_terms import SaleTerms
 from rackstream.types import Address, ClusterId
 from tests.support.sold import INFERENCE_USD6, TRANSFERRED_USD6, sold
 
@@ -37,12 +43,16 @@ FIGURES = EpochFigures(
 )
 WATERFALL = Address("0x" + "1" * 40)
 SHARE = Address("0x" + "2" * 40)
+OFFERING, VEHICLE, FACILITY = (Address("0x" + digit * 40) for digit in "345")
+USD = 10**6
+LENT, TO_LENDERS = 20_000 * USD, 100_000
 
 
 class Terms:
     """An opened cluster, as far as equations look at it."""
 
     waterfall, share = WATERFALL, SHARE
+    first_epoch = EPOCHS[0]
 
     def term(self, field: str) -> int:
         return {
@@ -51,6 +61,8 @@ class Terms:
             "pueBps": 13_000,
             "tariffUsd6PerKwh": 92_900,
             "contractedRateUsd6PerGpuHour": 250_000,
+            "pricePaidUsd6": 200_000 * USD,
+            "depreciationLifeSeconds": 10**8,
         }[field]
 
 
@@ -60,8 +72,45 @@ class Told:
     def __init__(self) -> None:
         self.opened = cast(LocalCluster, Terms())
         self.epochs = EPOCHS
+        self.snapshots = [SimpleNamespace(loan_due_usd6=due) for due in (0, 5, 5)]
         self.price_usd6 = PRICE
         self.final_cost_usd6 = operating_cost_usd6(self.opened, 2, 10_000)
+
+
+def funded() -> Funding:
+    """Shares for $180,000; a loan of two hours, of whose interest a part was paid."""
+    lent_at, supplier = EPOCHS[1] * 3_600, actors.SUPPLIER.address
+    terms = SaleTerms(180_000, 10**6, 1_050_000, 0, 0, 3_000, supplier, bytes(32))
+    released, refunded = 180_000 * USD, 9_000 * USD
+    interest = 410_959  # $20,000 × 9 % × 2 / 8,760, rounded up
+    principal_due = -(-LENT * (10_000 - TABLE[0]) * 2 // (10_000 * 720))
+    loan_terms = LoanTerms(LENT, 900, 0, 0, supplier, supplier)
+    return Funding(
+        financing=LocalFinancing(OFFERING, VEHICLE, FACILITY, terms, LENT, ()),
+        totals=OfferingTotals(
+            VEHICLE, 6, 1_050_000, 10**6, 8, 8, released, 0, refunded, released, 0
+        ),
+        subscriptions={
+            **{one.address: Subscription(shares, True, 0) for one, shares in SUBSCRIPTIONS.items()},
+            actors.REFUSED_INVESTOR.address: Subscription(0, False, 0),
+            actors.REFUNDED_INVESTOR.address: Subscription(50_000, False, refunded),
+        },
+        loan=LoanState(loan_terms, lent_at, False, LENT, LENT, interest, TO_LENDERS, 0, 99_999, 7),
+        movements=(LoanMovement(lent_at, LENT), LoanMovement(lent_at + 3_600, 0, TO_LENDERS)),
+        debt_usd6=LENT + interest - TO_LENDERS,
+        due_usd6=interest + principal_due,
+        unclaimed=EARNED_SCALE - 7,
+        balances={
+            OFFERING: 0,
+            VEHICLE: 0,
+            FACILITY: 1,
+            supplier: released + LENT,
+            actors.REFUSED_INVESTOR.address: refunded,
+            actors.REFUNDED_INVESTOR.address: refunded,
+            actors.LENDERS[0].address: 60_000,
+            actors.LENDERS[1].address: 39_999,
+        },
+    )
 
 
 def sound() -> Ending:
@@ -70,17 +119,18 @@ def sound() -> Ending:
     received = leases + INFERENCE_USD6
     cost = operating_cost_usd6(cast(LocalCluster, Terms()), 2, 10_000)
     reserve = (received - cost) // 20
-    holders = received - cost - reserve
+    holders = received - cost - TO_LENDERS - reserve
     claimed = [holders // 2, holders - holders // 2 - 1]
     accounts, results = {}, []
     for number, holder in enumerate(actors.HOLDERS):
         amount = claimed[number] if number < 2 else 0
         left = EARNED_SCALE // 2 if number < 2 else 0
-        accounts[holder.address] = AccountState(100, 0, 0, 0, amount, left, holder.address)
+        held = SUBSCRIPTIONS.get(holder, 0) * 10**6
+        accounts[holder.address] = AccountState(held, 0, 0, 0, amount, left, holder.address)
         exact = Fraction(left, EARNED_SCALE) + amount
-        results.append(HolderResult(holder.name, holder.address, 100, amount, amount, 0, exact))
+        results.append(HolderResult(holder.name, holder.address, held, amount, amount, 0, exact))
     balances = {
-        WATERFALL: received - cost - holders,
+        WATERFALL: received - cost - TO_LENDERS - holders,
         SHARE: 1,
         actors.operator().address: cost,
         **{holder.address: accounts[holder.address].claimed_usd6 for holder in actors.HOLDERS},
@@ -92,7 +142,19 @@ def sound() -> Ending:
     return Ending(
         at=EPOCHS[-1] * 3_600 + 7_200,
         waterfall=WaterfallState(
-            received, 0, cost, cost, cost, 0, 0, 0, 0, reserve, 0, holders, holders
+            received,
+            0,
+            cost,
+            cost,
+            cost,
+            0,
+            0,
+            TO_LENDERS,
+            TO_LENDERS,
+            reserve,
+            0,
+            holders,
+            holders,
         ),
         stream=StreamState(holders, 0, 0, 0, 0, 0),
         accounts=accounts,
@@ -101,9 +163,10 @@ def sound() -> Ending:
         counted=dict.fromkeys(EPOCHS, 1),
         holders=tuple(results),
         distributions=2,
-        supply=600,
+        supply=10**12,
         balances=balances,
         sales=sold(leases),
+        funding=funded(),
     )
 
 
@@ -111,8 +174,8 @@ def failing(end: Ending, told: Told | None = None) -> set[str]:
     """The equations that do not hold."""
     scenario = cast(DemoScenario, told or Told())
     equations = equations_of(scenario, end, dict.fromkeys(EPOCHS, FIGURES))
-    assert len(equations) == 39
-    assert len({one.text for one in equations}) == 39
+    assert len(equations) == 54
+    assert len({one.text for one in equations}) == 54
     return {one.text for one in equations if not one.holds}
 
 
@@ -137,6 +200,10 @@ def _account(**changes: Any) -> Callable[[Ending], Ending]:
     return lambda end: replace(
         end, accounts={**end.accounts, holder: replace(end.accounts[holder], **changes)}
     )
+
+
+def _funding(tamper: Callable[[Any], Any]) -> Callable[[Ending], Ending]:
+    return lambda end: replace(end, funding=tamper(end.funding))
 
 
 def _leases(end: Ending) -> Ending:
@@ -168,6 +235,20 @@ def _leases(end: Ending) -> Ending:
         (_richer(actors.HOLDERS[3].address), "stablecoin of the holders"),
         (_richer(actors.operator().address), "stablecoin of the operator"),
         (_richer(actors.CUSTOMERS[2].address), "what left the customers"),
+        (_funding(_richer(OFFERING)), "stablecoin in the offering"),
+        (_funding(_richer(VEHICLE)), "stablecoin in the Vehicle"),
+        (_funding(_richer(FACILITY)), "lenders and facility"),
+        (_funding(_richer(actors.SUPPLIER.address)), "of the supplier"),
+        (_funding(_richer(actors.REFUSED_INVESTOR.address)), "what they came with"),
+        (_funding(_more("totals", "accepted_gpus", -1)), "GPUs accepted"),
+        (_funding(_more("totals", "released_usd6")), "released = price"),
+        (_funding(_more("totals", "released_usd6")), "investors refunded"),
+        (_funding(_more("totals", "escrow_usd6", 5)), "left in escrow"),
+        (_funding(_more("totals", "issued_shares")), "lent ≤"),
+        (_funding(_more("loan", "remainder")), "booked − claimed"),
+        (_more("funding", "debt_usd6"), "debt = lent"),
+        (_more("funding", "due_usd6"), "fallen due = lent"),
+        (lambda end: replace(end, supply=end.supply + 1), "paid for and allotted"),
         (_account(balance=101), "shares in issue"),
         (_account(earned=EARNED_SCALE), "most that is left"),
         (_account(earned=0), "funded = claimed"),
@@ -204,6 +285,28 @@ def test_equations_of__the_cost_is_a_unit_off__fails() -> None:
     told.final_cost_usd6 += 1
     (text,) = failing(sound(), told)
     assert "operator's cost" in text
+
+
+def test_equations_of__less_is_due_than_before__fails() -> None:
+    told = Told()
+    told.snapshots[-1].loan_due_usd6 -= 1
+    (text,) = failing(sound(), told)
+    assert "less had fallen due" in text
+
+
+@pytest.mark.parametrize(("available", "holds"), [(27_360, True), (27_359, False)])
+def test_equations_of_offering__paid_in_full__needs_95_per_cent(
+    available: int, holds: bool
+) -> None:
+    equations = equations_of_offering(funded(), 8, [replace(FIGURES, available=available)], 10**12)
+    assert all(one.holds for one in equations) is holds
+
+
+@pytest.mark.parametrize(("paid", "second_year"), [(40, 90), (90, 90), (590, 45)])
+def test_exact_interest__a_payment__covers_interest_first(paid: int, second_year: int) -> None:
+    year = 365 * 86_400
+    movements = [LoanMovement(0, lent_usd6=1_000), LoanMovement(year, booked_usd6=paid)]
+    assert exact_interest(movements, 2 * year) == 90 + second_year
 
 
 def test_operating_cost_usd6__by_hand__power_and_rate() -> None:

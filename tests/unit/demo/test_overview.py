@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from rackstream.chain.finance_views import Subscription
 from rackstream.demo.equation import equal
 from rackstream.demo.overview import print_overview
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -38,6 +39,13 @@ def demo_result(**changes: Any) -> Any:
         ),
         end=SimpleNamespace(
             figures=dict.fromkeys(range(24), figures),
+            funding=SimpleNamespace(
+                subscriptions=dict(enumerate(Subscription(n, n > 1, 0) for n in range(7))),
+                totals=SimpleNamespace(accepted_gpus=143, released_usd6=3_217_500 * 10**6),
+                loan=SimpleNamespace(
+                    lent_usd6=357_500 * 10**6, terms=SimpleNamespace(rate_bps=900)
+                ),
+            ),
             sales=SimpleNamespace(
                 bills=[None] * 1_200,
                 receipts=[tokens] * 1_200,
@@ -48,7 +56,7 @@ def demo_result(**changes: Any) -> Any:
             ),
             waterfall=SimpleNamespace(**parts, holders_assigned=received - sum(parts.values())),
         ),
-        trace=SimpleNamespace(notes=["Rows of the trace without a value: 5."]),
+        trace=SimpleNamespace(series=range(150), notes=["Rows of the trace without a value: 5."]),
         skipped_epochs=2,
         restarts={f"reporter-{number}": 12 for number in range(1, 5)},
         seconds=248.4,
@@ -73,7 +81,8 @@ def test_print_overview__any_terminal__fits_on_a_screen(width: int) -> None:
 def test_print_overview__fractions_of_cents__what_is_paid_is_what_is_earned() -> None:
     amounts = [line.split("$")[-1] for line in screen(100) if "$" in line]
     cents = [int(amount.replace(",", "").replace(".", "")) for amount in amounts]
-    inference, leases, paid, *earned, total = cents
+    shares, loan, price, inference, leases, paid, *earned, total = cents
+    assert shares + loan == price == 357_500_000
     assert inference + leases == paid == total == sum(earned) == 556_133
 
 

@@ -11,11 +11,13 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import IncomeKind, MeterReading
 from rackstream.demo.scenario import DemoScenario
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.localnet import dev_accounts as actors
-from rackstream.localnet.cluster_setup import ALLOCATIONS, LocalCluster
+from rackstream.localnet.cluster_setup import SHARE, LocalCluster, gpus_at_once
 from rackstream.localnet.inference_customers import InferenceCustomers
 from rackstream.localnet.lease_customers import LeaseCustomers, bill_usd6
 from rackstream.localnet.local_chain import LocalChain
+from rackstream.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.localnet.request_plan import RequestPlan
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 
@@ -42,7 +44,14 @@ def opened() -> LocalCluster:
     return cast(
         LocalCluster,
         SimpleNamespace(
-            cluster_id=ClusterId(1), oracle=place, share=place, waterfall=place, stablecoin=place
+            cluster_id=ClusterId(1),
+            oracle=place,
+            share=place,
+            waterfall=place,
+            stablecoin=place,
+            financing=SimpleNamespace(
+                offering=place, vehicle=place, facility=place, principal_usd6=0, steps=()
+            ),
         ),
     )
 
@@ -71,13 +80,18 @@ async def test_agenda__a_trace_of_any_length__in_order_and_covered(epochs: int) 
     trades = [act for act in acts if "sells" in act.words]
     for act in trades:
         await act.perform()
-    balances = dict(
-        zip((holder.address for holder in actors.HOLDERS), [*ALLOCATIONS, 0], strict=True)
-    )
+    balances = {holder.address: whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
     for sender, data in ledger.sent:
         balances[sender] -= int.from_bytes(data[-32:], "big")
         assert balances[sender] >= 0
     assert len(ledger.sent) == len(trades) == 3
+
+
+@pytest.mark.parametrize(("until_ms", "count"), [(1, 2), (20, 2), (21, 3), (99, 3)])
+def test_gpus_at_once__one_replaces_another__counts_once(until_ms: int, count: int) -> None:
+    spans = [(0, 10), (10, 30), (0, 30), (20, 25)]
+    gpus = (GpuRecord(str(span), actors.GATEWAY.address, *span, 1_000) for span in spans)
+    assert gpus_at_once(GpuSet(ClusterId(1), gpus), until_ms) == count
 
 
 def test_bill_usd6__billable_seconds__rounded_down() -> None:
