@@ -62,7 +62,7 @@ class LoanVerbs:
                     percent(loan.state.terms.rate_bps, BPS),
                     money(loan.state.lent_usd6),
                     money(loan.debt_usd6),
-                    str(-(-loan.late_seconds // SECONDS_A_DAY)),
+                    str(loan.late_seconds // SECONDS_A_DAY),
                 )
         if table.row_count:
             self._output.print(table)
@@ -173,8 +173,9 @@ def _state(loan: LoanReading) -> str:
         return "in default"
     if loan.state.is_swept:
         return "cash sweep"
-    if loan.late_seconds:
-        return f"{-(-loan.late_seconds // SECONDS_A_DAY)} days behind"
+    # Interest falls due by the second, so a sound loan is a little behind between distributions.
+    if days := loan.late_seconds // SECONDS_A_DAY:
+        return "1 day behind" if days == 1 else f"{days} days behind"
     if loan.lendable_usd6:
         return f"open for {dollars(loan.lendable_usd6)}"
     return "on schedule" if loan.debt_usd6 else "nothing owed"

@@ -481,6 +481,18 @@ def test_loans__one_cluster_cannot_be_read__shows_the_others(
     assert "Senior <b>loan</b>" in output.getvalue()
 
 
+def test_loans__an_hour_without_a_distribution__is_on_schedule(
+    run: Run, opened: BorrowingRaise, records: Path
+) -> None:
+    _lend(run, opened)
+    travel_to(int(chain.pending_timestamp) + 3_600)
+    output = io.StringIO()
+
+    InvestorConsole(records, Console(file=output, width=160)).verbs()["loans"]()
+
+    assert "on schedule" in output.getvalue()
+
+
 def test_loan__open_and_nothing_lent__console_shows_the_schedule(
     opened: BorrowingRaise, records: Path
 ) -> None:
@@ -496,7 +508,7 @@ def test_loan__a_month_late__console_shows_coverage_schedule_and_delay(
     run: Run, opened: BorrowingRaise, records: Path
 ) -> None:
     _lend(run, opened)
-    travel_to(int(opened.facility.loan().startsAt) + 30 * DAY)
+    travel_to(int(opened.facility.loan().startsAt) + 30 * DAY + 60)
     output = io.StringIO()
     console = InvestorConsole(records, Console(file=output, width=160))
 
