@@ -70,7 +70,8 @@ def require_lendable(
     if shares < least:
         raise LendingRefused(
             f"{exact_dollars(amount_usd6)} is too little: the first deposit makes the terms final,"
-            f" and is at least a tenth of the principal, {exact_dollars(least)}"
+            f" and is at least a tenth of the principal for the accepted GPUs,"
+            f" {exact_dollars(least)}"
             if least > 1
             else f"{exact_dollars(amount_usd6)} is too little for a vault share"
         )
