@@ -255,6 +255,8 @@ class ServiceProcesses:
                 "LEAST_USD6": "1",
                 "DAY_GWEI": str(10**9),
                 "TURN_S": "0",
+                "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
+                "LEASE_HOURS": "1",
             },
         )
         # It takes any free port. It waits for chain and database itself.
