@@ -154,21 +154,29 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert broken_by_demo(demo.folder) == []
 
 
-def test_demo__gpus_never_pass_the_test__refunds_the_escrow_and_lends_nothing(
+def test_demo__long_outages_with_market__refunds_lessees_and_investors(
     start: Start, tmp_path: Path
 ) -> None:
-    trace = tmp_path / "ten minutes.csv"
-    rows = [f"50,{1_600_000_000 + minute * 60},gpu" for minute in range(11)]
+    trace = tmp_path / "outages.csv"
+    minutes = [minute for minute in range(121) if not 20 <= minute % 60 < 35]
+    rows = [f"50,{1_600_000_000 + one * 60},gpu-{gpu}" for gpu in range(3) for one in minutes]
     trace.write_text("\n".join(["value,timestamp_anon,container_ip", *rows]) + "\n")
-    demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10"])
+    demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10", "--market"])
+    demo.wait_until("first report", lambda: demo.settled() >= 1)
+    os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
 
     said = summary(demo)
     offering = said["offering"]
     assert offering["acceptedGpus"] == offering["escrowUsd6"] == said["loan"]["lentUsd6"] == 0
-    # The supplier keeps what was due on order: 30 % of $22,500.
-    assert offering["subscribedUsd6"] - offering["refundedUsd6"] == 6_750 * 10**6
+    # The supplier keeps what was due on order: 30 % of $67,500.
+    assert offering["subscribedUsd6"] - offering["refundedUsd6"] == 20_250 * 10**6
     assert "they were not accepted" in demo.text()
+    # Two GPUs for two hours; each is down for a quarter of the time.
+    assert said["market"]["prepaidUsd6"] == 4 * PRICE_USD6
+    assert said["market"]["refundedUsd6"] == PRICE_USD6
+    assert said["incomeUsd6"]["leases"] == 3 * PRICE_USD6
+    assert said["market"]["tradedUsd6"] == 3_375 * 10**6
 
 
 @pytest.mark.parametrize(

@@ -11,11 +11,13 @@ from pathlib import Path
 
 import click
 
+from rackstream.formatting import exact_dollars
 from rackstream.localnet.options import (
     price_option,
     requests_option,
 )
 from rackstream.operations.command_line import InputFile
+from rackstream.types import UINT32_MAX
 
 DEFAULT_OUTPUT = Path("out/demo")
 
@@ -41,6 +43,13 @@ DEFAULT_OUTPUT = Path("out/demo")
 )
 @price_option
 @click.option(
+    "--market",
+    "has_market",
+    is_flag=True,
+    help="Lease GPUs and sell shares through the market's contracts (a preview). Lessees prepay 40"
+    " per cent of --price for each GPU-hour, busy or not; outages are refunded.",
+)
+@click.option(
     "--out",
     "output",
     type=click.Path(file_okay=False, path_type=Path),
@@ -55,15 +64,22 @@ def cli(
     requests: Path | None,
     an_hour: int,
     price_usd6: int,
+    has_market: bool,
     output: Path,
     is_full: bool,
 ) -> None:
     """Tokenise a GPU cluster, measure it, sell its inference and stream income to its holders."""
     from rackstream.demo.run import DemoOptions, run
 
-    raise SystemExit(
-        run(DemoOptions(trace, requests, epochs, an_hour, price_usd6), output, is_full=is_full)
-    )
+    rent_usd6 = price_usd6 * 40 // 100 if has_market else None
+    if rent_usd6 is not None and not 1 <= rent_usd6 <= UINT32_MAX:
+        raise click.BadParameter(
+            f"it makes a rent of {exact_dollars(rent_usd6)} a GPU-hour, which must be"
+            f" {exact_dollars(1)} to {exact_dollars(UINT32_MAX)}",
+            param_hint="--price",
+        )
+    options = DemoOptions(trace, requests, epochs, an_hour, price_usd6, rent_usd6)
+    raise SystemExit(run(options, output, is_full=is_full))
 
 
 if __name__ == "__main__":

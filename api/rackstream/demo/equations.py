@@ -25,6 +25,8 @@ from rackstream.demo.expected_figures import EpochFigures
 from rackstream.demo.funding import Funding, funding_of
 from rackstream.demo.funding_equations import equations_of_loan, equations_of_offering
 from rackstream.demo.income import income_of
+from rackstream.demo.market import SELLER
+from rackstream.demo.market_result import MarketResult, market_result_of
 from rackstream.demo.sales import Sales, equations_of_sales
 from rackstream.demo.scenario import DemoScenario
 from rackstream.domain.revenue.stream_attribution import StreamAttribution
@@ -70,6 +72,7 @@ class Ending:
     balances: Mapping[Address, int]
     sales: Sales
     funding: Funding
+    market: MarketResult | None = None
 
 
 async def ending_of(scenario: DemoScenario) -> Ending:
@@ -121,6 +124,10 @@ async def ending_of(scenario: DemoScenario) -> Ending:
         charged=scenario.charged,
         income=await income_of(client, opened, from_block=opened.start_block, block=block),
     )
+    market = None
+    if scenario.market is not None:
+        hours, price_usd6 = len(scenario.epochs), scenario.financing.terms.price_usd6
+        market = await market_result_of(scenario.market, scenario.stablecoin, hours, price_usd6)
     return Ending(
         at=newest.time,
         waterfall=await scenario.waterfall.state(opened.cluster_id, block=block),
@@ -138,6 +145,7 @@ async def ending_of(scenario: DemoScenario) -> Ending:
             owner: await scenario.stablecoin.balance_of(owner, block=block) for owner in owners
         },
         sales=sales,
+        market=market,
         funding=await funding_of(client, opened, scenario.financing, newest),
     )
 
@@ -172,6 +180,7 @@ def equations_of(
     return [
         *_measuring(scenario, end, expected),
         *equations_of_sales(end.sales),
+        *_leasing(scenario, end, expected),
         *_paying(scenario, end, expected),
         *_streaming(end),
         *_custody(opened, end),
@@ -242,21 +251,29 @@ def operating_cost_usd6(opened: LocalCluster, epochs: int, energy_wh: int) -> in
     return math.floor(terms.cost(epochs, energy_wh))
 
 
+def _leasing(
+    scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
+) -> list[Equation]:
+    income_usd6 = end.sales.income.leases_usd6
+    if end.market is not None:
+        seller = SELLER.address
+        other = end.accounts[seller].claimed_usd6 + end.funding.subscriptions[seller].refunded_usd6
+        return end.market.equations(income_usd6, end.balances[seller] - other)
+    billed = bill_usd6(sum(one.billable for one in expected.values()), scenario.price_usd6)
+    return [
+        equal("income of leases = billable GPU-seconds of the trace × price", billed, income_usd6)
+    ]
+
+
 def _paying(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
     state, opened = end.waterfall, scenario.opened
-    billable = sum(one.billable for one in expected.values())
     income = end.sales.income
     spent = sum(CUSTOMER_FUNDS_USD6 - end.balances[one.address] for one in dev_accounts.CUSTOMERS)
     deposited = INFERENCE_FUNDS_USD6 * len(dev_accounts.DEPOSITORS)
     energy_wh = sum(one.energy_wh for one in expected.values())
     return [
-        equal(
-            "income of leases = billable GPU-seconds of the trace × price",
-            bill_usd6(billable, scenario.price_usd6),
-            income.leases_usd6,
-        ),
         equal(
             "income received = leases + inference",
             income.leases_usd6 + income.inference_usd6,
@@ -339,6 +356,9 @@ def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
     state = end.waterfall
     claimed = sum(one.claimed_usd6 for one in end.accounts.values())
     received = sum(end.balances[holder.address] for holder in dev_accounts.HOLDERS)
+    if end.market is not None:
+        # The buyer of shares came with these dollars.
+        received -= end.market.traded_usd6
     return [
         equal(
             "stablecoin in the waterfall = its books",

@@ -58,8 +58,9 @@ def expected_figures(
     All busy time is billable, because the containers of a serving cluster work for customers.
     """
     sums = [_Sums() for _ in range(epochs)]
+    start_ms = trace.start_ms
     for series in trace.series:
-        times = [at - trace.start_ms for at in series.at_ms]
+        times = [at - start_ms for at in series.at_ms]
         _add_time(sums, series, times)
         _add_energy(sums, series, times, idle_watts, max_watts)
     return {
@@ -72,6 +73,14 @@ def expected_figures(
         )
         for number, one in enumerate(sums)
     }
+
+
+def missing_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) -> list[int]:
+    """The time in which some of a trace's GPUs were not available, for each epoch, rounded up."""
+    sums, start_ms = [_Sums() for _ in range(epochs)], trace.start_ms
+    for series in gpus:
+        _add_time(sums, series, [at - start_ms for at in series.at_ms])
+    return [-((one.available_ms - len(gpus) * HOUR_MS) // 1_000) for one in sums]
 
 
 def _held_ms(gap: int | None, interval: int) -> int:

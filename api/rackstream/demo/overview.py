@@ -10,6 +10,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from rackstream.demo.equation import Equation
+from rackstream.demo.market import BUYER, SELLER
 from rackstream.demo.report import (
     DemoResult,
     earned_usd6,
@@ -79,6 +80,12 @@ def notes(result: DemoResult) -> Iterator[str]:
             "In no hour were 95 % of the GPUs available, so they were not accepted: the holders got"
             f" {dollars(funding.holders_refunded_usd6)} back, and nothing was lent."
         )
+    if market := result.end.market:
+        yield (
+            f"Lessees were refunded {dollars(market.refunded_usd6)} for outages of"
+            f" {tenths(market.stated_gpu_seconds, 60)} GPU-minutes."
+        )
+        yield f"{SELLER.name} sold shares to {BUYER.name} for {dollars(market.traded_usd6)}."
     if result.skipped_epochs:
         yield f"Hours of the trace left out, as asked: {result.skipped_epochs}."
     yield from result.trace.notes
@@ -124,17 +131,18 @@ def _paid(result: DemoResult) -> list[tuple[str, str, int]]:
     read = sum(one.receipt.input_tokens for one in sales.receipts)
     written = sum(one.receipt.output_tokens for one in sales.receipts)
     billable = totals_of(result.end).billable_gpu_seconds
+    leases = f"{tenths(billable, 3_600)} busy GPU-hours at {_price(result.scenario.price_usd6)}"
+    if market := result.end.market:
+        leases = (
+            f"{market.gpus * market.hours:,} GPU-hours at {_price(market.rent_usd6)}, less refunds"
+        )
     return [
         (
             "inference",
             f"{len(sales.bills):,} requests, {read:,} tokens in, {written:,} out",
             amounts["inference"],
         ),
-        (
-            "leases",
-            f"{tenths(billable, 3_600)} busy GPU-hours at {_price(result.scenario.price_usd6)}",
-            amounts["leases"],
-        ),
+        ("leases", leases, amounts["leases"]),
     ]
 
 

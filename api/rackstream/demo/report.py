@@ -355,6 +355,7 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
             "priceUsd6PerBusyGpuHour": scenario.price_usd6,
         },
         **end.funding.to_json(),
+        **({"market": end.market.to_json()} if end.market else {}),
         "financingSteps": [{"at": at, "text": words} for at, words in scenario.financing_steps],
         "availabilityBps": total.available_gpu_seconds * 10_000 // contracted,
         "meanUtilisationBps": total.busy_gpu_seconds * 10_000 // contracted,

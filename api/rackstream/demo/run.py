@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import httpx
 from rich.console import Console
 from rich.markup import escape
 from rich.progress import TaskID
@@ -28,6 +29,7 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.demo.equations import Ending, ending_of, equations_of
 from rackstream.demo.expected_figures import EpochFigures, expected_figures, last_epoch
+from rackstream.demo.market import BUYER, TRADED_SHARES, DemoMarket
 from rackstream.demo.overview import print_overview
 from rackstream.demo.report import DemoResult, print_report, write_report, write_summary
 from rackstream.demo.scenario import (
@@ -85,6 +87,7 @@ class DemoOptions:
         epochs: Maximum number of replayed epochs.
         an_hour: Average number of requests per epoch.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
+        rent_usd6: With --market, the price of any leased GPU-hour, which counts instead.
     """
 
     trace: Path | None
@@ -92,6 +95,7 @@ class DemoOptions:
     epochs: int | None
     an_hour: int
     price_usd6: int
+    rent_usd6: int | None
 
 
 def read(trace: Path | None) -> Trace:
@@ -183,7 +187,7 @@ def _run(
             # Safe, because no other gateway can collect these customers' balances first.
             credit_usd6=cluster_setup.INFERENCE_FUNDS_USD6,
         )
-        opened = _open(trace, anvil, anchor, epochs, workspace, gateway, display)
+        opened = _open(trace, anvil, anchor, epochs, workspace, gateway, display, options)
         stack = ServiceProcesses(
             opened,
             supervisor,
@@ -205,7 +209,7 @@ def _run(
                 display,
                 trace,
                 range(first_epoch, first_epoch + epochs),
-                options.price_usd6,
+                options,
                 gateway,
                 plan,
             )
@@ -237,6 +241,7 @@ def _open(
     workspace: Workspace,
     gateway: GatewayOptions,
     display: ProgressDisplay,
+    options: DemoOptions,
 ) -> LocalCluster:
     ends_at = anchor + epochs * EPOCH_SECONDS
     task = display.task("setting the cluster up", cluster_setup.STEPS + 1)
@@ -258,6 +263,8 @@ def _open(
             upstream_url=gateway.upstream_url,
             on_step=_announcing(display, task),
         )
+        if options.rent_usd6 is not None:
+            _fund_buyer(opened, workspace.state / "deployments")
     display.step(task, f"cluster {opened.cluster_id} is Live", advance=0)
     if opened.first_epoch != anchor // EPOCH_SECONDS:
         raise ScenarioFailure(
@@ -267,6 +274,18 @@ def _open(
         )
     anvil.checkpoint()
     return opened
+
+
+def _fund_buyer(opened: LocalCluster, records: Path) -> None:
+    """Mint the dollars for the trade on the market. Ape must be connected."""
+    from ape import accounts
+
+    from rackstream.operations.deployment.record import Record
+
+    assert opened.financing is not None, "the demo's cluster is offered"
+    amount = TRADED_SHARES * opened.financing.terms.price_usd6
+    deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
+    Record(records).system().stablecoin.mint(BUYER.address, amount, sender=deployer)
 
 
 def _announcing(display: ProgressDisplay, task: TaskID) -> Callable[[str], None]:
@@ -304,21 +323,31 @@ async def _perform(
     display: ProgressDisplay,
     trace: Trace,
     epochs: range,
-    price_usd6: int,
+    options: DemoOptions,
     gateway: GatewayOptions,
     plan: RequestPlan,
 ) -> tuple[DemoScenario, Ending, Mapping[int, EpochFigures], PaymentTrace]:
     client = ChainClient(anvil.url, chain_id=opened.chain_id)
     chain = LocalChain(client, anvil, supervisor)
     customers = InferenceCustomers(opened, gateway.url, supervisor.check, chain.now)
+    deployment, http = (
+        deployments.load(stack.deployments, opened.chain_id),
+        httpx.AsyncClient(trust_env=False),
+    )
     try:
+        market = None
+        if options.rent_usd6 is not None:
+            urls = [one.url for one in stack.reporters]
+            market = DemoMarket(opened, chain, deployment, trace, options.rent_usd6, http, urls)
+            await market.rent(len(epochs))
         replaying = display.task("replaying, hour by hour", len(epochs))
         scenario = DemoScenario(
             opened=opened,
             chain=chain,
             customers=customers,
             plan=plan,
-            price_usd6=price_usd6,
+            price_usd6=options.price_usd6,
+            market=market,
             epochs=epochs,
             samples=trace.samples,
             on_epoch=lambda snapshot: display.step(replaying, _note(snapshot)),
@@ -330,13 +359,14 @@ async def _perform(
         checking = display.task("checking against the traces", 3)
         end = await scenario.chain.retry(lambda: ending_of(scenario))
         display.step(checking, "read from the chain")
-        follower = PaymentTracer(client, deployments.load(stack.deployments, opened.chain_id))
+        follower = PaymentTracer(client, deployment)
         way = await scenario.chain.retry(lambda: follower.trace(end.sales.dearest))
         display.step(checking, "traced one request")
         expected = expected_figures(trace, epochs[0], len(epochs), IDLE_WATTS, MAX_WATTS)
         display.step(checking, "computed the expected figures")
         return scenario, end, expected, way
     finally:
+        await http.aclose()
         await customers.close()
         await client.close()
 

@@ -8,7 +8,8 @@ For each epoch of the trace:
 3. The chain's clock moves past the end of the epoch. Agents send their samples, the reporters agree
    on the figures, and one of them posts the report. If that takes long, the clock moves on, so that
    the next reporter can propose instead of a dead one.
-4. Customers pay their leases for the measured billable GPU time.
+4. Customers pay their leases for the measured billable GPU time. With a market, their prepaid
+   leases are settled instead.
 5. The income is distributed, and the holders' part starts streaming.
 6. Until the GPUs pass the acceptance test, it is evaluated. Then escrow and lenders pay the
    supplier. From then on, the lenders' part of the income is booked.
@@ -32,6 +33,7 @@ from functools import partial
 
 from rackstream.chain.contracts import ClusterShare, MetricsOracle, Stablecoin, Waterfall
 from rackstream.chain.views import RATE_SCALE, MeterReading, WaterfallState
+from rackstream.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
@@ -123,6 +125,7 @@ class DemoScenario:
     epochs: Sequence[int]
     samples: int
     on_epoch: Callable[[Snapshot], None]
+    market: DemoMarket | None = None
     snapshots: list[Snapshot] = field(default_factory=list)
     acts: list[str] = field(default_factory=list)
     receipts: Sequence[ProvenReceipt] = ()
@@ -165,7 +168,10 @@ class DemoScenario:
             await self._kept(partial(self._until_final, epoch))
             if epoch == self.epochs[-1]:
                 await self._until_collected()
-            await self.lease_customers.pay(await self._reading())
+            if self.market is None:
+                await self.lease_customers.pay(await self._reading())
+            else:
+                await self.market.settle(epoch)
             await self.lease_customers.distribute()
             await self._financiers.after_epoch()
             await self._look(epoch)
@@ -210,14 +216,18 @@ class DemoScenario:
     def _planned(self) -> list[Act]:
         """Trades and claims, each half past an hour, spread over the trace. Those after its end
         take place while the stream runs out."""
-        aster, birch, cedar, dune, elm, fern = dev_accounts.HOLDERS
+        aster, birch, cedar, dune, _, fern = dev_accounts.HOLDERS
 
         def half_past(numerator: int) -> int:
             number = max(1, len(self.epochs) * numerator // 8)
             return epoch_start(Epoch(self.epochs[0] + number)) + EPOCH_SECONDS // 2
 
+        first = self._trade(half_past(2), SELLER, BUYER, TRADED_SHARES * SHARE)
+        if self.market is not None:
+            trade = partial(self.market.trade, self.financing.terms.price_usd6)
+            first = Act(first.at, f"{first.words} on the market", trade)
         return [
-            self._trade(half_past(2), aster, elm, 50_000 * SHARE),
+            first,
             self._claiming(half_past(3), aster),
             self._trade(half_past(4), cedar, dune, 200_000 * SHARE),
             self._claiming(half_past(5), birch),
@@ -348,7 +358,7 @@ class DemoScenario:
             epoch=epoch,
             reading=await self._reading(),
             waterfall=await self._state(),
-            leased_usd6=self.lease_customers.paid_usd6,
+            leased_usd6=(self.market or self.lease_customers).paid_usd6,
             loan_due_usd6=await self._financiers.due_usd6(now),
             rate_usd6_per_hour=stream.rate_per_second * EPOCH_SECONDS // RATE_SCALE,
             earned_usd6=earned,

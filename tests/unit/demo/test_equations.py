@@ -22,6 +22,7 @@ from rackstream.demo.equations import Ending, HolderResult, equations_of, operat
 from rackstream.demo.expected_figures import EpochFigures
 from rackstream.demo.funding import Funding, LoanMovement
 from rackstream.demo.funding_equations import equations_of_offering, exact_interest
+from rackstream.demo.market_result import MarketResult
 from rackstream.demo.scenario import DemoScenario
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.localnet import dev_accounts as actors
@@ -307,6 +308,17 @@ def test_exact_interest__a_payment__covers_interest_first(paid: int, second_year
     year = 365 * 86_400
     movements = [LoanMovement(0, lent_usd6=1_000), LoanMovement(year, booked_usd6=paid)]
     assert exact_interest(movements, 2 * year) == 90 + second_year
+
+
+@pytest.mark.parametrize(
+    "field", ["hours", "stated_gpu_seconds", "refunded_usd6", "held_usd6", "traded_usd6"]
+)
+def test_market_result__one_figure_wrong__one_equation_fails(field: str) -> None:
+    # A second at $2.35 an hour is 652.8 units, and each hour's refund is rounded down.
+    result = MarketResult(1, 2, PRICE, (1, 1), 2, 1_304, 0, USD)
+    wrong = replace(result, **{field: getattr(result, field) + 1})
+    for one, failures in ((result, 0), (wrong, 1)):
+        assert sum(not it.holds for it in one.equations(2 * PRICE - 1_304, USD)) == failures
 
 
 def test_operating_cost_usd6__by_hand__power_and_rate() -> None:

@@ -39,6 +39,7 @@ def demo_result(**changes: Any) -> Any:
         ),
         end=SimpleNamespace(
             figures=dict.fromkeys(range(24), figures),
+            market=None,
             funding=SimpleNamespace(
                 subscriptions=dict(enumerate(Subscription(n, n > 1, 0) for n in range(7))),
                 totals=SimpleNamespace(accepted_gpus=143, released_usd6=3_217_500 * 10**6),
