@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rackstream.chain.contracts import Waterfall
+from rackstream.chain.contracts import DecodedEvent, Waterfall
 from rackstream.chain.views import IncomeKind, MeterReading
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.localnet import dev_accounts
@@ -38,13 +38,7 @@ class LeaseCustomers:
 
     async def resume(self) -> None:
         """Restore the totals of earlier payments from the chain."""
-        events = await self._chain.retry(
-            lambda: self._waterfall.events(
-                ["IncomeReceived"],
-                from_block=self._opened.start_block,
-                first_indexed=[self._opened.cluster_id.to_bytes(32, "big")],
-            )
-        )
+        events = await self._income_events()
         for number, customer in enumerate(dev_accounts.CUSTOMERS):
             self._paid[number] = sum(
                 event.fields["amountUsd6"]
@@ -52,6 +46,20 @@ class LeaseCustomers:
                 if event.fields["kind"] == IncomeKind.LEASE
                 and event.fields["payer"] == customer.address
             )
+
+    async def income_usd6(self, kind: IncomeKind) -> int:
+        """The cluster's income of one kind, from all payers."""
+        events = await self._income_events()
+        return sum(one.fields["amountUsd6"] for one in events if one.fields["kind"] == kind)
+
+    async def _income_events(self) -> list[DecodedEvent]:
+        return await self._chain.retry(
+            lambda: self._waterfall.events(
+                ["IncomeReceived"],
+                from_block=self._opened.start_block,
+                first_indexed=[self._opened.cluster_id.to_bytes(32, "big")],
+            )
+        )
 
     async def pay(self, reading: MeterReading) -> None:
         """Let each customer pay its part of all billable time, minus its earlier payments.

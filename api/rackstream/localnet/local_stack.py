@@ -28,7 +28,8 @@ from rich.markup import escape
 
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import MetricsOracle, Waterfall
+from rackstream.chain.contracts import MetricsOracle
+from rackstream.chain.views import IncomeKind
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import RackstreamError
@@ -390,7 +391,7 @@ async def _live(
             " change the price"
         )
     lease_customers = LeaseCustomers(opened, chain, price_usd6)
-    oracle, waterfall = MetricsOracle(client, opened.oracle), Waterfall(client, opened.waterfall)
+    oracle = MetricsOracle(client, opened.oracle)
     customers = InferenceCustomers(opened, gateway.url, supervisor.check, chain.now)
     buying: asyncio.Task[None] | None = None
     counted = opened.first_epoch - 1
@@ -411,11 +412,11 @@ async def _live(
             await lease_customers.pay(reading)
             counted = reading.epoch
             began = datetime.fromtimestamp(counted * EPOCH_SECONDS, UTC)
-            state = await chain.retry(lambda: waterfall.state(opened.cluster_id))
-            leased, received = lease_customers.paid_usd6, state.received
+            leased = await lease_customers.income_usd6(IncomeKind.LEASE)
+            sold = await lease_customers.income_usd6(IncomeKind.INFERENCE)
             say(
                 f"epoch {counted} ({began:%H:%M} UTC) is Final; customers have paid"
-                f" {dollars(leased)} for leases, {dollars(received - leased)} for inference"
+                f" {dollars(leased)} for leases, {dollars(sold)} for inference"
             )
 
     try:
