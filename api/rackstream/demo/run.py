@@ -31,6 +31,7 @@ from rackstream.demo.equations import Ending, ending_of, equations_of
 from rackstream.demo.expected_figures import EpochFigures, expected_figures, last_epoch
 from rackstream.demo.market import BUYER, TRADED_SHARES, DemoMarket
 from rackstream.demo.overview import print_overview
+from rackstream.demo.progress import ProgressDisplay
 from rackstream.demo.report import DemoResult, print_report, write_report, write_summary
 from rackstream.demo.scenario import (
     CONFIRMATIONS,
@@ -56,7 +57,6 @@ from rackstream.localnet.processes import (
     run_stopped_by_signals,
     stopped_by_signals,
 )
-from rackstream.localnet.progress import ProgressDisplay
 from rackstream.localnet.request_plan import MAX_TOKENS, RequestPlan, plan_requests
 from rackstream.localnet.services import GatewayOptions, ServiceProcesses, Telemetry
 from rackstream.localnet.workspace import Workspace, claimed, clear
@@ -278,14 +278,12 @@ def _open(
 
 def _fund_buyer(opened: LocalCluster, records: Path) -> None:
     """Mint the dollars for the trade on the market. Ape must be connected."""
-    from ape import accounts
-
+    from rackstream.localnet.offering_setup import fund
     from rackstream.operations.deployment.record import Record
 
     assert opened.financing is not None, "the demo's cluster is offered"
     amount = TRADED_SHARES * opened.financing.terms.price_usd6
-    deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
-    Record(records).system().stablecoin.mint(BUYER.address, amount, sender=deployer)
+    fund(Record(records).system(), BUYER, amount)
 
 
 def _announcing(display: ProgressDisplay, task: TaskID) -> Callable[[str], None]:

@@ -58,6 +58,13 @@ def admit(system: System, investor: Account, country: int = _COUNTRY) -> None:
     admission.admit(system, attestation, _actor(dev_accounts.KYC_PROVIDER))
 
 
+def fund(system: System, account: Account, amount_usd6: int) -> AccountAPI:
+    """Give an account gas and test dollars; returns it as ape's."""
+    chain.provider.set_balance(account.address, _GAS_WEI)
+    system.stablecoin.mint(account.address, amount_usd6, sender=_actor(dev_accounts.DEPLOYER))
+    return account_of(account)
+
+
 class OfferingSetup:
     """The steps, in their order. The holders must be admitted."""
 
@@ -141,7 +148,7 @@ class OfferingSetup:
         for lender in dev_accounts.LENDERS:
             admit(self._system, lender)
             part = local_financing.commitment_usd6(lender, loan.principal_usd6)
-            self._system.stablecoin.approve(facility, part, sender=self._funded(lender, part))
+            self._system.stablecoin.approve(facility, part, sender=fund(self._system, lender, part))
         _move_to(self._offered_at + local_financing.OFFERING_SECONDS)
         sale.go_live(record, vehicle, self._cluster_id, _digest("delivery note"), self._trustee)
         self._note("The trustee certifies the GPUs, and the cluster goes live")
@@ -155,16 +162,11 @@ class OfferingSetup:
         )
 
     def _subscribe(self, investor: Account, shares: int) -> None:
-        payer = self._funded(investor, shares * self._plan.sale.price_usd6)
+        payer = fund(self._system, investor, shares * self._plan.sale.price_usd6)
         paid = subscriptions.subscribe(
             self._record, self._cluster_id, shares, investor.address, payer
         )
         self._note(f"{investor.name} pays {dollars(paid)} into escrow for {shares:,} shares")
-
-    def _funded(self, account: Account, amount_usd6: int) -> AccountAPI:
-        chain.provider.set_balance(account.address, _GAS_WEI)
-        self._system.stablecoin.mint(account.address, amount_usd6, sender=self._anybody)
-        return account_of(account)
 
     def _note(self, words: str) -> None:
         self._steps.append((newest_time(), words))

@@ -10,11 +10,11 @@ from typing import Final
 from rich.console import Console
 from rich.markup import escape
 
+from rackstream.demo.progress import ProgressDisplay
 from rackstream.errors import Malformed
 from rackstream.localnet.anvil_installation import ensure_anvil
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.processes import stopped_by_signals
-from rackstream.localnet.progress import ProgressDisplay
 from rackstream.localnet.workspace import Workspace, claimed, clear
 from rackstream.logs import redact_libraries
 from rackstream.operations.failures import describe_error

@@ -10,6 +10,7 @@ import pytest
 
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
 from rackstream.localnet import local_stack, saved_run
+from rackstream.localnet.catching_up import pass_downtime
 from rackstream.localnet.local_chain import LocalChain
 from rackstream.localnet.local_stack import Options
 from rackstream.localnet.processes import free_ports
@@ -52,7 +53,7 @@ async def passed(
     monkeypatch.setattr(time, "time", lambda: float(now))
     said: list[str] = []
     local = cast(LocalChain, chain)
-    await local_stack._pass_downtime(local, chain.settle, lambda: chain.counted, said.append)
+    await pass_downtime(local, chain.settle, lambda: chain.counted, said.append)
     return now, said
 
 
