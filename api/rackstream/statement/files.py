@@ -45,7 +45,7 @@ _WIDTHS: Final = {
     "paid_to": 52,
     "transaction": 76,
     "units": 20,
-    "usd": 18,
+    "usd": 24,
 }
 
 # XML 1.0 has no form for these.
