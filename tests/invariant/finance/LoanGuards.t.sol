@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
+import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 import {Facility} from "../../../contracts/finance/Facility.sol";
 import {ILendingVault, LendingSystem} from "../../../contracts/finance/ILendingVault.sol";
 import {Vice} from "../../../contracts/mocks/HostileUsd.sol";
+import {IERC7943Fungible} from "../../../contracts/share/interfaces/IERC7943Fungible.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
 import {LoanFixture} from "./LoanFixture.sol";
 
-/// @notice Mistakes in deploying a facility, and the largest loan that it allows.
+/// @notice Mistakes in deploying a facility, its guards, and loans at their limits.
 contract LoanGuardsTest is LoanFixture {
     function setUp() external {
         _build();
@@ -47,6 +49,40 @@ contract LoanGuardsTest is LoanFixture {
         require(senior.claimedUsd6(ALICE) == 11e17 && senior.loan().claimedUsd6 == 11e17);
         vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_NothingToClaim.selector, ALICE));
         senior.claim(ALICE);
+    }
+
+    function test_default__interest_unpaid_for_exactly_the_grace__starts_a_second_later() external {
+        _openLinear(senior, PRINCIPAL, 1200, 36);
+        _lend(senior, ALICE, PRINCIPAL);
+        _warp(time + 60 days);
+        require(!senior.isInDefault(), "in default by rounding");
+        _warp(time + 1);
+        require(senior.isInDefault(), "not in default after the grace");
+    }
+
+    function test_transfer__from_a_blocked_wallet__is_refused() external {
+        _openLinear(senior, PRINCIPAL, 0, 36);
+        _lend(senior, ALICE, PRINCIPAL);
+        identities.block_(ALICE);
+        vm.expectRevert(abi.encodeWithSelector(IERC7943Fungible.ERC7943CannotSend.selector, ALICE));
+        vm.prank(ALICE);
+        senior.transfer(BOB, 1);
+    }
+
+    function test_deposit__stablecoin_calls_back__the_guard_stops_every_payment() external {
+        _openLinear(senior, PRINCIPAL, 0, 36);
+        _fund(ALICE, address(senior), PRINCIPAL);
+        usd.callBack(address(senior), abi.encodeCall(senior.mint, (1e6, BOB)));
+        usd.callBack(address(senior), abi.encodeCall(senior.deposit, (1e6, BOB)));
+        usd.callBack(address(senior), abi.encodeCall(senior.repay, (1)));
+        usd.callBack(address(senior), abi.encodeCall(senior.book, ()));
+        usd.callBack(address(senior), abi.encodeCall(senior.claim, (ALICE)));
+        vm.prank(ALICE);
+        senior.deposit(PRINCIPAL / 2, ALICE);
+        for (uint256 i = 0; i < 5; ++i) {
+            bytes4 refusal = bytes4(usd.answers()[i].result);
+            require(refusal == ReentrancyGuardTransient.ReentrancyGuardReentrantCall.selector, "not guarded");
+        }
     }
 
     function deploy(address vehicle_, ClusterId clusterId, uint256 principalUsd6, uint256 rateBps) external {

@@ -131,6 +131,27 @@ contract OfferingGuardsTest is FinanceFixture {
         _expectAt(DELIVER_BY, OfferingState.Failed);
     }
 
+    function test_allot__one_share_completes_the_soft_cap__is_sold() external {
+        Charter memory charter = _charter();
+        charter.limits.minHolding = 0;
+        _found(charter, _terms());
+        _subscribe(_admit(STRANGER), 6399);
+        _subscribe(_admit(AGENT), 1);
+        _warp(CLOSES);
+        _allot(STRANGER);
+        _allot(AGENT);
+        require(share.balanceOf(AGENT) == SHARE && offering.stateOf(cluster) == OfferingState.Sold);
+    }
+
+    /// @dev Refunds may have been paid already, so nothing can become due to the payee again.
+    function test_stateOf__new_issuer_goes_live_too_late__stays_failed() external {
+        _sell();
+        _warp(DELIVER_BY);
+        registry.replaceIssuer(cluster, address(vehicle), address(this));
+        registry.goLive(cluster);
+        _expectAt(DELIVER_BY + 1 hours, OfferingState.Failed);
+    }
+
     function test_goLive__first_hour_would_start_after_the_deadline__is_refused() external {
         OfferingTerms memory terms = _terms();
         --terms.deliverBy;
