@@ -127,6 +127,7 @@ contract OfferingGuardsTest is FinanceFixture {
         offering.refund(cluster, AGENT);
         _expectAt(CLOSES + 7 days, OfferingState.Sold);
         require(offering.refund(cluster, AGENT) == 10 * PRICE);
+        require(offering.refundableUsd6(cluster, STRANGER) == 0, "issued shares are refunded while Sold");
         _expectAt(DELIVER_BY - 1, OfferingState.Sold);
         _expectAt(DELIVER_BY, OfferingState.Failed);
     }
