@@ -52,6 +52,9 @@ LOCAL_CHAIN_ID: Final = 31337
 """Anvil's chain id. Well-known test keys are accepted only on this chain."""
 
 EPOCH_SECONDS: Final = 3_600
+SILENT_AFTER_SECONDS: Final = 600
+"""An agent that has sent nothing for longer counts as silent."""
+
 GRACE_SECONDS: Final = 86_400
 """An epoch's energy counts on chain only if it is reported within this time after its end."""
 

@@ -20,6 +20,8 @@ from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
+from rackstream.web.node_states import NodeStateReader
+from rackstream.web.operator_page import node_tasks
 from tests.support.reporting import (
     AGENTS,
     BUSY_BPS,
@@ -162,6 +164,25 @@ async def test_get_cluster__live__specification_meters_and_agents(world: World) 
     assert [agent["agent"] for agent in cluster["agents"]] == sorted(
         agent.address for agent in AGENTS[:2]
     )
+
+
+async def test_nodes__first_reporter_refuses__the_next_says_since_when_they_are_silent(
+    world: World,
+) -> None:
+    epoch = await next_epoch(world)
+    await world.measure(epoch, world.reporters)
+    await assert_counted_once(world, epoch)
+    url, gpus, end = world.reporters[0].url, GPU_SETS[CLUSTER], epoch_end(epoch)
+    reader = NodeStateReader([f"{url}/nowhere", url])
+
+    sending = await reader.read(CLUSTER, gpus.root, end + 300)
+    silent = await reader.read(CLUSTER, gpus.root, end + 900)
+
+    assert [one.agent for one in sending] == sorted(agent.address for agent in AGENTS[:2])
+    assert {one.sampled_until for one in sending} == {end}
+    assert node_tasks(sending) == []
+    assert f"missing for {len(gpus)} of {len(gpus)} GPUs" in node_tasks(silent)[0].text
+    assert await reader.read(CLUSTER, b"\1" * 32, end) is None
 
 
 async def test_report__samples_only_at_the_proposer__others_download_them(world: World) -> None:

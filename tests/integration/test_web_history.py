@@ -168,3 +168,11 @@ async def test_cluster__final_hours__add_up_to_the_oracles_meter(
     energy = [int(one.replace(".", "")) for one in re.findall(r"([\d.]+)</td></tr>", table)]
     assert sum(energy) == market.scenario.system.oracle.reading(1).energyWh > 0
     assert answer.headers["content-encoding"] == "gzip"
+
+
+async def test_cluster__zoom__marks_its_period_and_ignores_others(api: httpx.AsyncClient) -> None:
+    await _current(api, "/v1/clusters/1/holders")
+
+    for hours, name in (("6", "6 hours"), ("168", "A week"), ("-1", "A day")):
+        answer = await api.get("/cluster/1", params={"hours": hours})
+        assert f'aria-current="true">{name}<' in answer.text

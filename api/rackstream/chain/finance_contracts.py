@@ -1,6 +1,6 @@
 """Typed wrappers of the contracts that raise money for hardware, as in `contracts.py`.
 
-Only local chains have them so far. A deployment without an Offering has no offerings, and its
+They came with release 0.2.0. A deployment without an Offering has no offerings, and its
 clusters have no Vehicles and no loans of this kind.
 """
 

@@ -40,15 +40,13 @@ from rackstream.store.gpu_sets import GpuSetStore
 from rackstream.store.sample_batches import BatchStore
 from rackstream.types import (
     DISPUTE_WINDOW_SECONDS,
+    SILENT_AFTER_SECONDS,
     ZERO_DIGEST,
     Address,
     ClusterId,
     Digest,
     Epoch,
 )
-
-SILENT_AFTER_SECONDS: Final = 600
-"""An agent that has sent nothing for longer counts as silent."""
 
 _MAX_NAMED: Final = 4
 """Agents, and GPUs of each, that a finding names."""

@@ -65,5 +65,10 @@ class WebSettings(FinalitySettings):
     clusters and holders. Default: the pages show no history.
     """
 
+    reporters: NodeUrls = Field((), max_length=8)
+    """URLs of reporters, separated by commas. The first that answers says which of an operator's
+    nodes send samples. Default: the pages show no nodes.
+    """
+
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
     """debug, info, warning or error."""

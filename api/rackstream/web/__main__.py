@@ -59,6 +59,7 @@ def _serve(settings: WebSettings) -> int:
             max_streams=settings.max_streams,
             stopping=stopping,
             cors_origins=settings.cors_origins,
+            reporter_urls=settings.reporters,
             index=_index(settings, client, on_failure),
         )
 

@@ -17,6 +17,7 @@ from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.index_pages import index_pages
 from rackstream.web.market import market_pages, trade_routes
 from rackstream.web.market.market_desk import MarketDesk
+from rackstream.web.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader
 from rackstream.web.pages import create_pages
 from rackstream.web.readings import ChainReader
@@ -36,11 +37,13 @@ def create_app(
     stopping: asyncio.Event | None = None,
     cors_origins: Sequence[str] = (),
     index: ChainIndex | None = None,
+    reporter_urls: Sequence[str] = (),
 ) -> FastAPI:
     """The application; it closes `client` when it ends, and keeps `index` up to date until then.
 
     For `depth` and `cache_seconds` see `ChainReader`. At most `max_streams` event streams are open;
-    they end when `stopping` is set. Web pages of `cors_origins` can use the API.
+    they end when `stopping` is set. Web pages of `cors_origins` can use the API. Operators
+    see the state of their nodes if there are `reporter_urls`.
     """
 
     @asynccontextmanager
@@ -73,6 +76,7 @@ def create_app(
     receipt_page.install(app, client, deployment)
     app.router.lifespan_context = lifespan
     app.state.index = index
+    app.state.nodes = NodeStateReader(reporter_urls) if reporter_urls else None
     for router in (index_pages, market_pages.router, trade_routes.router):
         app.include_router(router)
     api = create_api(

@@ -57,7 +57,7 @@ class AccountHistory:
 
 
 async def cluster_history(
-    queries: IndexQueries | None, cluster_id: ClusterId
+    queries: IndexQueries | None, cluster_id: ClusterId, last_hours: int = HOURS
 ) -> ClusterHistory | None:
     """None if nothing is known."""
     if queries is None:
@@ -66,7 +66,7 @@ async def cluster_history(
         position = await queries.position()
         days, hours = await asyncio.gather(
             queries.cluster_days(cluster_id, DAYS, until=position),
-            queries.cluster_hours(cluster_id, HOURS, position),
+            queries.cluster_hours(cluster_id, last_hours, position),
         )
     except (StoreUnavailable, NotStarted) as error:
         _left_out(error)

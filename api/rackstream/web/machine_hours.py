@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from math import ceil
 from typing import Final
 
@@ -14,6 +15,8 @@ from rackstream.web import charts
 from rackstream.web.wording import clock
 
 HOURS: Final = 24
+
+ZOOMS: Final = {6: "6 hours", HOURS: "A day", 168: "A week"}
 
 _HEIGHT: Final = 56
 
@@ -44,10 +47,13 @@ class MachineHours:
         """The last of the charts, with the hours of all below it."""
         hours = len(self.figures)
         start = self.until - hours * EPOCH_SECONDS
-        slots = range(hours, -1, -ceil(hours / 4))
+        slots, words = range(hours, -1, -ceil(hours / 4)), clock
+        if hours > HOURS:
+            first_midnight = -(start // EPOCH_SECONDS) % 24
+            slots, words = range(first_midnight, hours + 1, 24), _weekday
         return charts.steps(
             [one.energy_wh for one in self.figures.values()],
-            [(slot, clock(start + slot * EPOCH_SECONDS)) for slot in slots],
+            [(slot, words(start + slot * EPOCH_SECONDS)) for slot in slots],
             "Energy by hour in kWh, as in the table.",
             words=lambda wh: charts.brief(wh, 3),
             height=_HEIGHT,
@@ -59,6 +65,10 @@ class MachineHours:
             100 * part(one) / one.contracted_gpu_seconds if one.contracted_gpu_seconds else None
             for one in self.figures.values()
         ]
+
+
+def _weekday(second: int) -> str:
+    return f"{datetime.fromtimestamp(second, UTC):%a}"
 
 
 def _percent_chart(name: str, values: Sequence[float | None], lines: Sequence[int]) -> str:

@@ -21,6 +21,7 @@ from rackstream.errors import ContractReverted
 from rackstream.formatting import dollars
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
 from rackstream.web.figures import ClusterPage
+from rackstream.web.node_states import NodeState
 from rackstream.web.wording import moment
 
 LATE_SECONDS: Final = 1_800
@@ -90,6 +91,24 @@ class DueCallReader:
         except ContractReverted:
             return None
         return int.from_bytes(answer)
+
+
+def node_tasks(nodes: Sequence[NodeState]) -> list[OperatorTask]:
+    """One task for all nodes that send no samples."""
+    silent = [one for one in nodes if one.is_silent]
+    if not silent:
+        return []
+    affected, whole = (sum(len(one.gpus) for one in some) for some in (silent, nodes))
+    return [
+        OperatorTask(
+            Actor.OPERATOR,
+            f"Check {len(silent):,} silent {'node' if len(silent) == 1 else 'nodes'}",
+            f"Samples are missing for {affected:,} of {whole:,} GPUs. That time counts as downtime"
+            " unless they arrive before the hour is reported. On each of these nodes, run:",
+            "rackstream agent check",
+            is_problem=True,
+        )
+    ]
 
 
 def operator_tasks(

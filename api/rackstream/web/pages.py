@@ -48,8 +48,10 @@ from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.finance_pages import account_investments, investments_in_time
 from rackstream.web.history import account_history, cluster_history
 from rackstream.web.index_pages import index_status, queries_of
+from rackstream.web.machine_hours import HOURS, ZOOMS
+from rackstream.web.node_states import NodeState, NodeStateReader
 from rackstream.web.offering_figures import multiple
-from rackstream.web.operator_page import DueCallReader, operator_tasks
+from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tasks
 from rackstream.web.readings import BlockReader, ChainReader
 from rackstream.web.statements import MEDIA_TYPES, StatementDesk
 
@@ -196,18 +198,22 @@ async def get_clusters(request: Request, after: str = "0") -> Response:
 
 
 @_get("/cluster/{cluster_id}")
-async def get_cluster(request: Request, cluster_id: str) -> Response:
+async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
+    """`hours` zooms the charts of the machine."""
+    zoom = next((one for one in ZOOMS if str(one) == hours), HOURS)
     site: Site = request.app.state.site
     number = _cluster_id(cluster_id)
     reading = await site.reader.latest()
     cluster = ClusterPage(await reading.cluster(number), reading.block.time)
-    history = await cluster_history(queries_of(request), ClusterId(number))
+    history = await cluster_history(queries_of(request), ClusterId(number), zoom)
     return site.page(
         "cluster.html",
         reading=reading,
         cluster=cluster,
         history=history,
         index_block=None if history is None else history.block,
+        zoom=zoom,
+        zooms=ZOOMS,
         has_index=queries_of(request) is not None,
         has_financing=await site.finance.offering(reading, number) is not None,
     )
@@ -222,8 +228,12 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
     found, tranches = await reading.waterfall(number)
     cluster = ClusterPage(found, reading.block.time)
     due = await site.due_calls.read(found.id, reading.block.number)
-    tasks = operator_tasks(cluster, due, tranches)
-    return site.page("operator.html", reading=reading, cluster=cluster, tasks=tasks)
+    reporters: NodeStateReader | None = request.app.state.nodes
+    nodes: list[NodeState] | None = []
+    if reporters is not None and found.reports.next_epoch:
+        nodes = await reporters.read(found.id, found.spec.gpu_set_root, reading.block.time)
+    tasks = [*node_tasks(nodes or ()), *operator_tasks(cluster, due, tranches)]
+    return site.page("operator.html", reading=reading, cluster=cluster, tasks=tasks, nodes=nodes)
 
 
 def _cluster_id(text: str) -> int:

@@ -47,3 +47,12 @@ def test_availability__hour_without_gpus_in_service__is_a_gap() -> None:
 def test_rounded__parts_with_fractions_of_cents__add_up_to_the_total() -> None:
     split = IncomeSplit(7_368_000, 0, 7_579_000, 143_945_000)
     assert split.rounded == {"operator": 7_370_000, "reserve": 7_580_000, "holders": 143_940_000}
+
+
+def test_energy__several_days__are_labelled_at_midnight() -> None:
+    # From 18:00 on Thursday, 1 January 1970.
+    figures = {Epoch(one): ClusterFigures(ClusterId(1), 0, 1, 1, 0, 0) for one in range(18, 78)}
+
+    labels = re.findall(r'class="label" x="([\d.]+)%"[^>]*>(\w+)', MachineHours(figures).energy())
+
+    assert labels == [("10.00", "Fri"), ("50.00", "Sat"), ("90.00", "Sun")]
