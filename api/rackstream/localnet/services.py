@@ -163,6 +163,7 @@ class ServiceProcesses:
             RACKSTREAM_CLOCK="chain",
             RACKSTREAM_WEB_DEPLOYMENTS_DIR=str(self.deployments),
             RACKSTREAM_WEB_DATABASE_URL=self._database_url("web"),
+            RACKSTREAM_WEB_REPORTERS=",".join(endpoint.url for endpoint in self.reporters),
             RACKSTREAM_WEB_HOST=HOST,
             RACKSTREAM_WEB_PORT=str(port),
         )
