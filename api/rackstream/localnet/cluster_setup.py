@@ -134,7 +134,12 @@ def connected(url: str) -> Iterator[None]:
     signal.signal(signal.SIGINT, on_interrupt)
     logger.set_level(LogLevel.ERROR)
     ape_project.configure()
-    with networks.ethereum.local.use_provider("foundry", provider_settings={"host": url}):
+    with networks.ethereum.local.use_provider("foundry", provider_settings={"host": url}) as anvil:
+        if anvil.make_request("anvil_getAutomine", []):
+            yield
+            return
+    # With a block time, the provider above would not wait for transactions to be mined.
+    with networks.parse_network_choice(f"ethereum:local:{url}"):
         yield
 
 

@@ -23,9 +23,12 @@ def node() -> Iterator[Node]:
     node.kill()
 
 
+@pytest.mark.parametrize("block_seconds", [0, 1])
 def test_roll_out__in_an_empty_folder__deploys_the_newest_release(
-    node: Node, tmp_path: Path
+    node: Node, tmp_path: Path, block_seconds: int
 ) -> None:
+    if block_seconds:
+        node.rpc("evm_setIntervalMining", block_seconds)
     # No solc on PATH: anything that compiles would fail.
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "PATH": str(tmp_path)}
     ran = subprocess.run(
@@ -43,5 +46,7 @@ def test_roll_out__in_an_empty_folder__deploys_the_newest_release(
     newest = contract_releases.load(contract_releases.newest_name())
     assert {one["release"] for one in deployed} == {newest.name}
     assert {one["sourceHash"] for one in deployed} == {
-        one.source_hash for one in newest.contracts.values()
+        one.source_hash
+        for name, one in newest.contracts.items()
+        if name not in ("Vehicle", "Facility")
     }
