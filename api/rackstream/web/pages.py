@@ -41,7 +41,7 @@ from rackstream.errors import (
 from rackstream.service.web.problems import status_of
 from rackstream.service.web.request_log import RequestLog
 from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone
-from rackstream.types import EPOCH_SECONDS, Address, ClusterId
+from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address, ClusterId
 from rackstream.web import charts, wording
 from rackstream.web.figures import ClusterPage, GrowingAmount, portfolio_page
 from rackstream.web.finance_desk import FinanceDesk
@@ -230,7 +230,9 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
     due = await site.due_calls.read(found.id, reading.block.number)
     reporters: NodeStateReader | None = request.app.state.nodes
     nodes: list[NodeState] | None = []
-    if reporters is not None and found.reports.next_epoch:
+    # Reporters keep no samples from before the first measured hour.
+    expected_from = found.registered.first_epoch * EPOCH_SECONDS + SILENT_AFTER_SECONDS
+    if reporters is not None and found.reports.next_epoch and cluster.now >= expected_from:
         nodes = await reporters.read(found.id, found.spec.gpu_set_root, reading.block.time)
     tasks = [*node_tasks(nodes or ()), *operator_tasks(cluster, due, tranches)]
     return site.page("operator.html", reading=reading, cluster=cluster, tasks=tasks, nodes=nodes)
