@@ -83,7 +83,7 @@ def _wind_up(payer: str, price_usd6: int, kind: int, document: bytes) -> Describ
         (
             ("Paid by", payer),
             ("Goes to", "lenders first, then what the operator is short of, then the holders"),
-            ("SHA-256 of the document", to_hex(document)),
+            ("document's hash or name", to_hex(document)),
         ),
     )
 
@@ -149,8 +149,8 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
             ("To the reserve", percent(spec.reserve_share_bps, BPS)),
             ("Reserve at most", dollars(spec.reserve_target_usd6)),
             ("Price paid", dollars(spec.price_paid_usd6)),
-            ("SHA-256 root of the GPUs", to_hex(spec.gpu_set_root)),
-            ("SHA-256 root of the documents", to_hex(spec.documents_root)),
+            ("Merkle root of the GPUs", to_hex(spec.gpu_set_root)),
+            ("Merkle root of the documents", to_hex(spec.documents_root)),
         ),
     )
 
@@ -196,7 +196,7 @@ def _declare(_: int, account: str, from_epoch: int, document: bytes) -> Describe
     since = utc(from_epoch * EPOCH_SECONDS)
     return DescribedCall(
         f"Declare that {account} is related to the cluster since {since}",
-        (("SHA-256 of the document", to_hex(document)),),
+        (("document's hash or name", to_hex(document)),),
     )
 
 

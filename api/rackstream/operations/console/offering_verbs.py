@@ -7,7 +7,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from rackstream.formatting import dollars, percent, utc
+from rackstream.formatting import percent, price, utc
 from rackstream.operations.command_line import open_record
 from rackstream.operations.console.tables import money, money_in_line, numbers, table_of
 from rackstream.operations.raising import offering_views
@@ -40,7 +40,7 @@ class OfferingVerbs:
                 view.name,
                 STATE_WORDS[view.state],
                 utc(view.terms.closes_at),
-                dollars(view.terms.price_usd6),
+                price(view.terms.price_usd6),
                 f"{view.subscribed:,}",
                 f"{view.terms.hard_cap:,}",
                 f"{view.terms.soft_cap:,}",

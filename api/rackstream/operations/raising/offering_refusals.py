@@ -162,7 +162,7 @@ _WORDS: Final[Mapping[str, Callable[[Mapping[str, Any]], str]]] = {
         f"subscriptions could be withdrawn until {utc(int(fields['limit']))}"
     ),
     "Offering_NothingToRelease": lambda fields: (
-        f"nothing is due to the payee of cluster {fields['clusterId']} now: the rest follows as"
+        f"nothing is due to the payee of cluster {fields['clusterId']} now: any rest follows as"
         " GPUs pass the acceptance test"
     ),
     "Offering_NothingToRefund": lambda fields: (
