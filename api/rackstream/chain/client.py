@@ -294,10 +294,10 @@ class ChainClient:
 
         Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
         """
-        numbers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
-        best = max(numbers)
-        for node, number in zip(self.nodes, numbers, strict=True):
-            if number >= 0:
+        answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
+        best = max((one for one in answers if isinstance(one, int)), default=-1)
+        for node, number in zip(self.nodes, answers, strict=True):
+            if isinstance(number, int):
                 behind = best - number
                 node.failure = (
                     ChainBehind(node.host, behind, MAX_BLOCKS_BEHIND)
@@ -306,7 +306,8 @@ class ChainClient:
                 )
         self._report_switch()
         if best < 0:
-            raise _preferred([node.failure for node in self.nodes if node.failure is not None])
+            # Not `node.failure`: a request that succeeded meanwhile has cleared it.
+            raise _preferred([one for one in answers if not isinstance(one, int)])
 
     @property
     def node(self) -> Node:
@@ -324,13 +325,13 @@ class ChainClient:
             self._on_switch(before, self._reported)
 
 
-async def _newest_block(node: Node) -> int:
-    """The node's newest block number; -1 on an error, which is stored as the node's failure."""
+async def _newest_block(node: Node) -> int | RackstreamError:
+    """The node's newest block number, or the error, which is also stored as its failure."""
     try:
         return await node.newest_block()
     except (*_FAILURES, NodeRefused) as failure:
         node.failure = failure
-        return -1
+        return failure
 
 
 def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:

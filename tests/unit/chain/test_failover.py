@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
 
@@ -238,3 +239,18 @@ async def test_send_raw__unknown_error_message__accepted_if_pending(
         with pytest.raises(NodeRefused):
             await client.send_raw(signed.raw)
     await client.close()
+
+
+async def test_check__a_request_succeeds_meanwhile__raises_its_own_error(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID)
+
+    async def fail(asked: AskedNode) -> int:
+        # A successful request clears the node's failure.
+        asyncio.get_running_loop().call_soon(setattr, asked, "failure", None)
+        raise ChainUnavailable(asked.url, "restarting")
+
+    monkeypatch.setattr(AskedNode, "newest_block", fail)
+    with pytest.raises(ChainUnavailable, match="restarting"):
+        await client.check()
