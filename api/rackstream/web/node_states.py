@@ -29,7 +29,7 @@ _MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """An agent and the UUIDs of its GPUs. `sampled_until` is None if it never sent samples."""
+    """An agent and its GPUs' UUIDs. `sampled_until` is None after hours without samples."""
 
     agent: Address
     gpus: Sequence[str]
