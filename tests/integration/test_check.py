@@ -351,6 +351,8 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(
     await asyncio.to_thread(migrate, url)
     database = Database(url)
     gpus, (sending, silent) = GPU_SETS[CLUSTER], AGENTS[:2]
+    # Agents are expected only when the first measured hour is less than an hour away.
+    await asyncio.to_thread(rpc, world.anvil.port, "evm_mine", FIRST_EPOCH * 3_600 - 600)
     now_ms = (await world.client.block()).time * 1_000
     await GpuSetStore(database).add(CLUSTER, gpus.root, gpus.to_manifest().encode(), now_ms)
     record = BatchRecord(
