@@ -59,7 +59,7 @@ class RevenueAuditor(EventReader):
         self._payers = PayersReader(client, deployment, self._payments, cluster_id)
         leases = leases_record(deployment)
         self._rent = None if leases is None else RentPayersReader(client, leases, cluster_id)
-        # What these contracts pass to the waterfall is counted with its real payers.
+        # Income from these contracts is attributed to its real payers.
         self._forwarders = {self._payments.address, *([leases.address] if leases else [])}
         self._blocks = {name: record.block for name, record in deployment.contracts.items()}
 

@@ -1,4 +1,4 @@
-"""What is due for leases.
+"""The keeper's tasks for leases.
 
 | task | due when |
 |---|---|

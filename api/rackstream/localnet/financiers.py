@@ -1,4 +1,4 @@
-"""What follows the offering while hours are replayed: the acceptance test, the rest of the price,
+"""Steps after the offering while hours are replayed: the acceptance test, the rest of the price,
 the loan and its payments.
 
 Hours pass in seconds, too fast for a keeper, so its calls are made here with its account.

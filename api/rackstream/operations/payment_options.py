@@ -40,7 +40,7 @@ class WantedPayment:
             raise click.UsageError("the amount is 0, must be at least 0.000001")
 
     def rest_usd6(self, payer: str, paid_usd6: Callable[[], int], done: str) -> int:
-        """What `payer` has to send now; prints what it has paid before.
+        """The amount that `payer` has to send now; prints what it has paid before.
 
         `done` words that, such as "lent {} to this loan". Ends the command if a transaction of the
         payer is not mined yet: it could be this payment.

@@ -55,7 +55,7 @@ class GpuLease:
     Attributes:
         lessee: The account that rented it; `holder` has it now.
         until_epoch: Lowered by an early end.
-        ssh_key: What the holder has published, not validated: see `parse_ssh_key`.
+        ssh_key: The key that the holder published, not validated: see `parse_ssh_key`.
         placements, settlements: Oldest first.
     """
 

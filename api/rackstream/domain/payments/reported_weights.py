@@ -1,4 +1,4 @@
-"""What identifies the weights that a model server has loaded, to compare with a statement.
+"""Identifiers of the weights that a model server has loaded, to compare with a statement.
 
 These versions were read:
 
