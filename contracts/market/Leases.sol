@@ -19,10 +19,12 @@ import {IncomeKind, IRevenueSink} from "../revenue/interfaces/IRevenueSink.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {ILeases, Lease, LeaseOffer, Statement} from "./interfaces/ILeases.sol";
 import {OfferBook} from "./OfferBook.sol";
+import {RefusablePayment} from "./RefusablePayment.sol";
 
 /// @notice See ILeases.
 contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuardTransient {
     using SafeERC20 for IERC20;
+    using RefusablePayment for IERC20;
 
     /// @notice How long after its end an hour waits for a statement, in seconds.
     /// @dev Longer than a dispute can keep the hour from being Final. Otherwise an operator could cancel the refund for
@@ -321,20 +323,9 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
         _accounts[clusterId].earnedUsd6 += uint120(earnedUsd6);
         if (refundUsd6 == 0) return;
         address holder = _ownerOf(leaseId);
-        if (_trySend(holder, refundUsd6)) return;
+        if (STABLECOIN.trySend(holder, refundUsd6)) return;
         owedUsd6[holder] += refundUsd6;
         emit RefundDeferred(leaseId, holder, refundUsd6, owedUsd6[holder]);
-    }
-
-    /// @dev Only a revert proves that nothing moved. `trySafeTransfer` also reports a malformed answer as a failure, and
-    ///      the refund could then be paid twice.
-    function _trySend(address to, uint256 amountUsd6) private returns (bool) {
-        (bool sent, bytes memory answer) =
-            address(STABLECOIN).call(abi.encodeCall(IERC20.transfer, (to, amountUsd6)));
-        if (sent && answer.length != 0 && uint256(bytes32(answer)) != 1) {
-            revert SafeERC20.SafeERC20FailedOperation(address(STABLECOIN));
-        }
-        return sent;
     }
 
     // ------------------------------------------------------------------ token

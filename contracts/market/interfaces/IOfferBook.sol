@@ -2,7 +2,7 @@
 pragma solidity 0.8.37;
 
 /// @title OfferBook
-/// @notice What both markets have in common: a maker posts an offer, and others take it, whole or in part.
+/// @notice What the three markets have in common: a maker posts an offer, and others take it, whole or in part.
 ///
 ///         An offer's id is `keccak256(abi.encode(offer))`. Its terms are in the event `OfferPosted`; only the quantity
 ///         left is stored. The taker passes the whole offer, so neither a newer offer nor a reorganisation of the chain
@@ -23,7 +23,7 @@ interface IOfferBook {
     error OfferBook_Expired(bytes32 offerId, uint256 expiresAt);
     error OfferBook_NotEnoughLeft(bytes32 offerId, uint256 quantity, uint256 left);
 
-    /// @notice Share units or GPUs that were neither taken nor cancelled; 0 for an unknown id. Expiry does not change it.
+    /// @notice Share units, GPUs or 10⁻⁶ dollars that were neither taken nor cancelled; 0 for an unknown id. Expiry does not change it.
     function left(bytes32 offerId) external view returns (uint256 quantity);
 
     /// @notice Whether the offer was ever posted.

@@ -72,6 +72,14 @@ is described in `rackstream.chain.contract_releases`."""
 PREVIEWS: Final[Mapping[str, tuple[str, ...]]] = {
     "ShareMarket": ("ClusterRegistry", "stablecoin"),
     "Leases": ("Authority", "ClusterRegistry", "MetricsOracle", "Waterfall", "stablecoin"),
+    "ShareLoans": (
+        "ClusterRegistry",
+        "IdentityRegistry",
+        "MetricsOracle",
+        "Waterfall",
+        "CapitalProceeds",
+        "stablecoin",
+    ),
 }
 """The same of the contracts that belong to no release yet."""
 
