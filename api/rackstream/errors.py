@@ -492,8 +492,9 @@ class WrongChain(ConfigurationError):
 class DeploymentMissing(ConfigurationError):
     code = "deployment-missing"
 
-    def __init__(self, chain_id: int, what: str) -> None:
-        super().__init__(f"not deployed on chain {chain_id}: {what}", value=what)
+    def __init__(self, chain_id: int, what: str, advice: str | None = None) -> None:
+        message = f"not deployed on chain {chain_id}: {what}"
+        super().__init__(message if advice is None else f"{message}. {advice}", value=what)
 
 
 class DeploymentMalformed(ConfigurationError):

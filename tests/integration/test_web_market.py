@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from typing import Any
 
 import httpx
@@ -19,6 +18,7 @@ from rackstream.web.app import create_app
 from rackstream.web.rest.documented import EXAMPLES
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to
+from tests.support.versions import without_market
 from tests.support.web import HOSTILE_NAME, shape_of
 
 
@@ -154,7 +154,7 @@ async def test_index__related_ended_and_old_leases__do_not_count(
 
 
 async def test_market__deployment_without_one__is_empty(place: Marketplace) -> None:
-    async with _serving(replace(place.record.deployment, previews={})) as server:
+    async with _serving(without_market(place.record.deployment)) as server:
         assert "/market" not in (await server.get("/cluster/1")).text
         assert "has no market" in (await server.get("/cluster/1/market")).text
         assert (await server.get("/v1/index")).json()["prices"] == []

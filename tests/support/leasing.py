@@ -50,7 +50,8 @@ class Leasing:
         deployment = deployments.load(world.stage.deployments, LOCAL_CHAIN_ID)
         coin = Stablecoin(client, deployment.stablecoin_address())
         used = ("Authority", "ClusterRegistry", "MetricsOracle", "Waterfall")
-        code = contract_releases.previews().contracts[Leases.ABI].creation_code
+        release = contract_releases.load(contract_releases.newest_name())
+        code = release.contracts[Leases.ABI].creation_code
         code += encode(["address"] * 5, [*map(deployment.address_of, used), coin.address])
         created = await transact(world, DEPLOYER, None, code)
         address = created.contract_address
@@ -58,7 +59,7 @@ class Leasing:
         entry = replace(
             deployment.contracts["Waterfall"], address=address, block=created.block_number
         )
-        deployment = replace(deployment, previews={Leases.ABI: entry})
+        deployment = replace(deployment, contracts={**deployment.contracts, Leases.ABI: entry})
         world.stage = replace(world.stage, deployments=world.folder / "deployments")
         deployments.save(world.stage.deployments, deployment)
         mint = keccak256(b"mint(address,uint256)")[:4] + encode(

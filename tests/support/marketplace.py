@@ -18,7 +18,6 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.share_market import ShareOffer
-from rackstream.operations.deployment.previews import preview_of
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import deploy_share
@@ -126,6 +125,6 @@ def open_marketplace(request: pytest.FixtureRequest, scenario: Scenario) -> Mark
     system.oracle.setReporters([keys[0].address], sender=fixture("oracle_admin"))
     system.registry.goLive(1, sender=scenario.issuer)
     travel_to_epoch(system.registry.epochRange(1).firstEpoch)
-    markets = preview_of(record, "ShareMarket"), preview_of(record, "Leases")
+    markets = system.share_market, system.leases
     group = ReporterGroup(system.oracle, keys, scenario.deployer)
     return Marketplace(folder, record, scenario, share, *markets, group, ada, ben, cy, mira)

@@ -13,6 +13,7 @@ import pytest
 
 from rackstream.chain import abi, contract_releases
 from rackstream.chain.contract_releases import Release, load, render
+from rackstream.chain.deployments import MARKET, Deployment
 from rackstream.operations.deployment import artifacts, contract_build
 
 _SOURCES_HASH = re.compile(rb"(?<=ipfsX\x22\x12\x20).{32}", re.DOTALL)
@@ -66,3 +67,9 @@ def without(release: Release, *names: str) -> Release:
     """The release without some of its contracts."""
     kept = {name: one for name, one in release.contracts.items() if name not in names}
     return Release(release.name, kept)
+
+
+def without_market(deployment: Deployment) -> Deployment:
+    """The record as it was before the market was added."""
+    kept = {name: one for name, one in deployment.contracts.items() if name not in MARKET}
+    return replace(deployment, contracts=kept)

@@ -22,9 +22,9 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.clock import ChainClock
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.chain.lease_contract import Leases
 from rackstream.clock import Clock, SystemClock
-from rackstream.errors import ConfigurationError, DeploymentMissing, Unavailable
+from rackstream.errors import ConfigurationError, Unavailable
 from rackstream.logs import log_as_json
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AccessSettings, ClockKind
@@ -51,8 +51,8 @@ def main() -> int:
 
 def _serve(settings: AccessSettings) -> None:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
-    if leases_record(deployment) is None:
-        raise DeploymentMissing(settings.chain_id, Leases.ABI)
+    if deployment.find(Leases.ABI) is None:
+        raise deployments.not_deployed(settings.chain_id, Leases.ABI)
     if shutil.which(settings.hook[0]) is None:
         raise ConfigurationError(f"the hook {settings.hook[0]} is not an executable program")
     settings.data_dir.mkdir(parents=True, exist_ok=True)

@@ -31,7 +31,7 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.lease_contract import leases_record
+from rackstream.chain.lease_contract import Leases
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.revenue_audit import AuditedHour, Payment, Relation, hours_of
@@ -57,7 +57,7 @@ class RevenueAuditor(EventReader):
         self._payments = InferencePayments(client, deployment.address_of("InferencePayments"))
         self._related = RelatedParties(client, deployment.address_of("RelatedParties"))
         self._payers = PayersReader(client, deployment, self._payments, cluster_id)
-        leases = leases_record(deployment)
+        leases = deployment.find(Leases.ABI)
         self._rent = None if leases is None else RentPayersReader(client, leases, cluster_id)
         # Income from these contracts is attributed to its real payers.
         self._forwarders = {self._payments.address, *([leases.address] if leases else [])}

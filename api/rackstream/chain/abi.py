@@ -1,9 +1,8 @@
 """Encodes contract calls, and decodes results, events and errors.
 
-The ABIs are those of the newest contract release and of the previews
-(`rackstream.chain.contract_releases`), so services need no compiler. A revert can contain the error
-of any contract involved in the call. Errors are therefore looked up in all ABIs together; equal
-selectors mean equal signatures.
+The ABIs are those of the newest contract release (`rackstream.chain.contract_releases`), so
+services need no compiler. A revert can contain the error of any contract involved in the call.
+Errors are therefore looked up in all ABIs together; equal selectors mean equal signatures.
 """
 
 from __future__ import annotations
@@ -229,14 +228,10 @@ def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
     return abis
 
 
-def _preview_abis() -> Mapping[str, Sequence[AbiEntry]]:
-    return {name: one.abi for name, one in contract_releases.previews().contracts.items()}
-
-
 @cache
 def contract_abi(name: str) -> ContractAbi:
     """The ABI of the contract `name`. Overloaded functions can be found only by signature."""
-    entries = {**_preview_abis(), **raw_abis()}[name]
+    entries = raw_abis()[name]
     functions: dict[str, Function] = {}
     seen: set[str] = set()
     for entry in entries:
@@ -256,7 +251,7 @@ def contract_abi(name: str) -> ContractAbi:
 @cache
 def _errors() -> Mapping[bytes, tuple[str, tuple[str, ...], tuple[str, ...]]]:
     table = {}
-    for entries in (*raw_abis().values(), *_preview_abis().values()):
+    for entries in raw_abis().values():
         for entry in entries:
             if entry["type"] == "error":
                 selector = keccak256(_signature(entry).encode())[:4]

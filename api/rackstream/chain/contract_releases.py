@@ -19,9 +19,6 @@
 
 `releases/SHA256SUMS` lists the finished releases, oldest first. Their files never change. At most
 one other file may exist: the release in development.
-
-`previews.json` has the same format. Its contracts belong to no release yet and deploy on local
-chains only; they can change or disappear at any time.
 """
 
 from __future__ import annotations
@@ -40,7 +37,6 @@ from rackstream.errors import ConfigurationError, UnknownRelease
 
 DIRECTORY: Final = Path(__file__).with_name("releases")
 DIGESTS: Final = "SHA256SUMS"
-PREVIEWS: Final = Path(__file__).with_name("previews.json")
 
 UNRELEASED: Final = "unreleased"
 """The release name in the records of contracts that belong to no finished release."""
@@ -97,17 +93,7 @@ def load(name: str) -> Release:
     """Load a release by name. Raises UnknownRelease."""
     if name not in _files():
         raise UnknownRelease(name, finished())
-    return _read(path_of(name), name if name in finished() else UNRELEASED)
-
-
-@cache
-def previews() -> Release:
-    """The contracts that belong to no release yet."""
-    return _read(PREVIEWS, UNRELEASED)
-
-
-def _read(path: Path, name: str) -> Release:
-    document = json.loads(path.read_bytes())
+    document = json.loads(path_of(name).read_bytes())
     contracts = {
         contract: ReleasedContract(
             tuple(entry["constructor"]),
@@ -118,7 +104,7 @@ def _read(path: Path, name: str) -> Release:
         )
         for contract, entry in document.items()
     }
-    return Release(name, contracts)
+    return Release(name if name in finished() else UNRELEASED, contracts)
 
 
 def save(release: Release, name: str | None = None) -> Path:

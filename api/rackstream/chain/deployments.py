@@ -18,9 +18,8 @@
 - `codeHash`: keccak256 of the deployed code, including its immutables.
 - `isTestMoney`: true if the stablecoin is TestUsd, which the deployment created and which has no
   value. It is for people; programs look for `TestUsd` in `contracts`.
-- `previews`: contracts that belong to no release yet, on local chains only, without constructor
-  arguments. Versions that do not know them ignore this field. A preview stays in use when its
-  contract is released.
+- `previews`: contracts that earlier versions deployed on local chains before their release, without
+  constructor arguments. They stay in use. No new ones are added.
 - `pending`: exists during a deployment. All contracts that `deployer` created with a nonce below
   `nonce` are recorded. If a deployment was interrupted, the next run searches from there for a
   contract that was created but not recorded.
@@ -36,13 +35,16 @@ import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from rackstream.domain.signing.codec import json_integer, parse_address
 from rackstream.errors import DeploymentMalformed, DeploymentMissing, InvalidInput
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 Argument = str | int
+
+MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
+"""They came with release 0.3.0. No other contract needs them, and any account can add them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,15 +100,21 @@ class Deployment:
         """
         return self.contracts.get("MetricsOracle")
 
+    @property
+    def singletons(self) -> Mapping[str, ContractRecord]:
+        """All contracts that exist once, by name: what `find` finds."""
+        previews = {name: one for name, one in self.previews.items() if name not in self.contracts}
+        return {**self.contracts, **previews}
+
     def find(self, contract: str) -> ContractRecord | None:
-        """The record of a contract that exists once, whether released or a preview."""
+        """The record of a contract that exists once; None if the deployment lacks it."""
         return self.contracts.get(contract) or self.previews.get(contract)
 
     def record_of(self, contract: str) -> ContractRecord:
         """The record of a contract that exists once. Raises DeploymentMissing."""
         record = self.find(contract)
         if record is None:
-            raise DeploymentMissing(self.chain_id, contract)
+            raise not_deployed(self.chain_id, contract)
         return record
 
     def address_of(self, contract: str) -> Address:
@@ -125,6 +133,14 @@ class Deployment:
         if record is None:
             raise DeploymentMissing(self.chain_id, f"ClusterShare of cluster {cluster_id}")
         return record.address
+
+
+def not_deployed(chain_id: int, contract: str) -> DeploymentMissing:
+    """The error for a contract that a deployment lacks. It says how to add the contract."""
+    signer = "any account" if contract in MARKET else "the Authority's admin"
+    return DeploymentMissing(
+        chain_id, contract, f"`rackstream run deploy` adds it, signed by {signer}"
+    )
 
 
 def path_of(directory: Path, chain_id: int) -> Path:

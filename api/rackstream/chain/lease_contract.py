@@ -1,11 +1,10 @@
-"""The typed wrapper of the Leases contract, as in `contracts.py`. Only local chains have one."""
+"""The typed wrapper of the Leases contract, as in `contracts.py`."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 from rackstream.chain.contracts import At, Contract
-from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.domain.leases.lease_statement import LeaseStatement
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -39,8 +38,3 @@ class Leases(Contract):
     def encode_settle(self, statement: LeaseStatement, signatures: bytes) -> bytes:
         """Calldata of `settle`."""
         return self.encode("settle", statement, signatures)
-
-
-def leases_record(deployment: Deployment) -> ContractRecord | None:
-    """The record of the deployment's Leases; None if it has none."""
-    return deployment.previews.get(Leases.ABI) or deployment.contracts.get(Leases.ABI)

@@ -1,4 +1,4 @@
-"""The typed wrapper of the ShareMarket, as in `contracts.py`. Only local chains have one so far."""
+"""The typed wrapper of the ShareMarket, as in `contracts.py`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import astuple, dataclass
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract
-from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.chain.deployments import Deployment
 from rackstream.formatting import UNIT
 from rackstream.types import Address, ClusterId
 
@@ -61,12 +61,7 @@ class ShareMarket(Contract):
         return self.encode("cancel", astuple(offer))
 
 
-def share_market_record(deployment: Deployment) -> ContractRecord | None:
-    """The record of the deployment's ShareMarket; None if it has none."""
-    return deployment.previews.get(ShareMarket.ABI) or deployment.contracts.get(ShareMarket.ABI)
-
-
 def share_market_in(client: ChainClient, deployment: Deployment) -> ShareMarket | None:
     """The deployment's ShareMarket; None if it has none."""
-    record = share_market_record(deployment)
+    record = deployment.find(ShareMarket.ABI)
     return None if record is None else ShareMarket(client, record.address)

@@ -152,7 +152,7 @@ class ChainIndexer:
                 record.address, name, None, record.block,
                 None if self.position is None else record.block,
             )
-            for name, record in {**deployment.previews, **deployment.contracts}.items()
+            for name, record in deployment.singletons.items()
             if name not in NOT_INDEXED and record.address not in known
         )  # fmt: skip
 

@@ -24,7 +24,7 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.chain.lease_contract import Leases
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
@@ -103,7 +103,7 @@ class Keeper:
         )
         self._http = httpx.AsyncClient(limits=httpx.Limits(max_connections=None))
         self._lease_tasks: LeaseTaskFinder | None = None
-        if (leases := leases_record(deployment)) is not None:
+        if (leases := deployment.find(Leases.ABI)) is not None:
             self._lease_tasks = LeaseTaskFinder(
                 Leases(client, leases.address),
                 deployment,

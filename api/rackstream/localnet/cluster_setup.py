@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.deployments import save as save_deployment
 from rackstream.chain.views import word_of
 from rackstream.domain.payments.prices import Price, Quote
 from rackstream.domain.telemetry.gpu_set import GpuSet
@@ -272,6 +274,22 @@ def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
     allocations = {str(holder.address): whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
     clusters.issue_shares(record, system, cluster_id, allocations, issuer)
     clusters.go_live(system, cluster_id, issuer)
+
+
+def with_market(deployment: Deployment) -> Deployment:
+    """Deploy the market's missing contracts, and return the new record without saving it."""
+    from ape import accounts
+
+    from rackstream.operations.deployment.record import Record
+    from rackstream.operations.deployment.system import deploy_market
+
+    deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
+    with tempfile.TemporaryDirectory() as scratch:
+        save_deployment(Path(scratch), deployment)
+        record = Record(Path(scratch))
+        with record.deploying(deployer):
+            deploy_market(record.system(), deployer, record.on_deployed)
+        return record.deployment
 
 
 def opened_of(

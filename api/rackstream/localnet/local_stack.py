@@ -173,6 +173,7 @@ def _run(
             opened = _open(trace, agents, node, anchor, options, gateway, say)
         else:
             opened = _reopen(saved, trace, agents, options, gateway)
+            _add_market(saved, node, options, say)
             say(f"continuing the last run: cluster {opened.cluster_id}; --fresh starts a new one")
         # The trace starts with the cluster's first epoch, whatever the chain's time is now.
         anchor = opened.first_epoch * EPOCH_SECONDS
@@ -368,6 +369,23 @@ def _reopen(
     deployment = saved_run.restore_record(options.workspace, options.deployments)
     cluster = cluster_setup.cluster_of(gpus, max_watts=MAX_WATTS, idle_watts=IDLE_WATTS)
     return cluster_setup.opened_of(deployment, gpus, cluster, saved.first_epoch)
+
+
+def _add_market(
+    saved: SavedRun, node: Anvil | ExternalNode, options: Options, say: Callable[[str], None]
+) -> None:
+    """Add the market's contracts that the version of an earlier run did not deploy."""
+    deployment = deployments.load(options.deployments, LOCAL_CHAIN_ID)
+    missing = sorted(name for name in deployments.MARKET if deployment.find(name) is None)
+    if not missing:
+        return
+    say(f"adding contracts: {', '.join(missing)}")
+    with cluster_setup.connected(node.url):
+        deployment = cluster_setup.with_market(deployment)
+    # The checkpoint comes first, so that no record names a contract that a crash has lost.
+    node.checkpoint()
+    saved_run.save(options.workspace, saved, deployment)
+    deployments.save(options.deployments, deployment)
 
 
 async def _live(

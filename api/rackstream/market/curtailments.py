@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.chain.lease_contract import Leases
 from rackstream.financing.followed_events import FollowedEvents
 
 
@@ -26,7 +26,7 @@ class CurtailmentReader:
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
         self._events: FollowedEvents | None = None
-        if record := leases_record(deployment):
+        if record := deployment.find(Leases.ABI):
             contract = Leases(client, record.address)
             self._events = FollowedEvents(contract, ["CurtailmentAnnounced"], record.block)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases, leases_record
+from rackstream.chain.lease_contract import Leases
 from rackstream.chain.views import Log
 from rackstream.financing.followed_events import FollowedEvents
 from rackstream.market.lease_book import LEASE_EVENTS, LeaseBook
@@ -17,7 +17,7 @@ class LeaseReader:
         self._client = client
         self.contract: Leases | None = None
         self._events: FollowedEvents | None = None
-        if (record := leases_record(deployment)) is not None:
+        if (record := deployment.find(Leases.ABI)) is not None:
             self.contract = Leases(client, record.address)
             self._events = FollowedEvents(self.contract, LEASE_EVENTS, record.block)
         self._book = LeaseBook()

@@ -17,7 +17,7 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_market import ShareMarket, ShareOffer, share_market_record
+from rackstream.chain.share_market import ShareMarket, ShareOffer
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
@@ -80,7 +80,7 @@ class ShareOfferReader:
         self._client = client
         self._deployment = deployment
         self._events: FollowedEvents | None = None
-        if record := share_market_record(deployment):
+        if record := deployment.find(ShareMarket.ABI):
             names = ["OfferPosted", "OfferCancelled", "Traded"]
             self._events = FollowedEvents(ShareMarket(client, record.address), names, record.block)
 

@@ -81,8 +81,8 @@ class TradePlanner:
         market = share_market_in(client, deployment)
         if market is None:
             raise NotFound(
-                f"Chain {deployment.chain_id} has no market for shares. It is a preview, which"
-                " `rackstream run deploy` adds to local chains."
+                f"Chain {deployment.chain_id} has no market for shares. `rackstream run deploy`"
+                " adds it, signed by any account."
             )
         self.market: ShareMarket = market
         self._client = client

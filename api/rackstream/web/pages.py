@@ -23,7 +23,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import offering_record
 from rackstream.chain.networks import network_name
-from rackstream.chain.share_market import share_market_record
+from rackstream.chain.share_market import ShareMarket
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import parse_address
@@ -111,7 +111,7 @@ class Site:
             "network": network_name(deployment.chain_id),
             "contracts": {name: one.address for name, one in deployment.contracts.items()},
             "offering_address": None if offering is None else offering.address,
-            "has_market": share_market_record(deployment) is not None,
+            "has_market": deployment.find(ShareMarket.ABI) is not None,
             "statuses": ClusterStatus,
             "version": _digest_of_assets(),
         }

@@ -154,7 +154,7 @@ class WalletActions:
             raise TransactionRefused(_recovered(successor), value=owner)
         if is_blocked:
             raise TransactionRefused(_MONEY_REASONS["blacklisted"], value=payee)
-        records = [*self._deployment.contracts.values(), *self._deployment.shares.values()]
+        records = [*self._deployment.singletons.values(), *self._deployment.shares.values()]
         if payee in {self._deployment.stablecoin, *(one.address for one in records)}:
             raise TransactionRefused(
                 "This is a contract of the platform: what is paid to it is lost."

@@ -56,6 +56,9 @@ def test_contract_abi__every_committed_contract__can_be_read() -> None:
         "Offering",
         "Vehicle",
         "Facility",
+        "ShareMarket",
+        "Leases",
+        "ShareLoans",
     }
     for name in raw_abis():
         assert contract_abi(name).functions

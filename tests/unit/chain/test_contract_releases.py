@@ -11,6 +11,7 @@ import pytest
 
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import UNRELEASED, load, newest_name, path_of, render, save
+from rackstream.chain.deployments import MARKET
 from rackstream.errors import ConfigurationError, UnknownRelease
 
 # Never edit a line here: deployments are verified, continued and served with these files.
@@ -49,6 +50,16 @@ def test_load__second_release__has_the_abis_of_the_first() -> None:
 
     assert [name for name in first if first[name].abi != second[name].abi] == []
     assert second.keys() - first.keys() == {"Offering", "Vehicle", "Facility"}
+
+
+def test_load__third_release__is_the_second_and_a_market_without_roles() -> None:
+    second, third = load("0.2.0").contracts, load("0.3.0").contracts
+
+    assert {name: third[name] for name in second} == second
+    assert third.keys() - second.keys() == MARKET
+    for name in MARKET:
+        assert (third[name].restricted, third[name].role) == ({}, None)
+        assert set(third[name].constructor) <= {"stablecoin", *load("0.1.0").contracts}
 
 
 def test_files__in_the_repository__at_most_one_is_unfinished() -> None:

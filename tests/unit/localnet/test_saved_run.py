@@ -87,10 +87,22 @@ def test_load__contracts_of_another_version__is_refused(
         saved_run.load(workspace)
 
 
-def test_load__contracts_of_the_first_release__is_continued(workspace: Workspace) -> None:
+@pytest.mark.parametrize(
+    "digest",
+    [
+        pytest.param(
+            "0xd799a8ef1d578c6db19a26bd3660ebaf7d45ca500b9c0a01c9d6a2d52990946e", id="0.1.0"
+        ),
+        pytest.param(
+            "0xe55aad8faeb0714294e9060fec83d2f21604ac11aabfa44e02fc4107168837b7", id="0.2.0"
+        ),
+    ],
+)
+def test_load__contracts_of_an_earlier_release__is_continued(
+    workspace: Workspace, digest: str
+) -> None:
     saved, path = saved_run.load(workspace), workspace.state / "run.json"
-    first = "0xd799a8ef1d578c6db19a26bd3660ebaf7d45ca500b9c0a01c9d6a2d52990946e"
-    path.write_text(json.dumps(json.loads(path.read_text()) | {"contracts": first}))
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"contracts": digest}))
 
     assert saved_run.load(workspace) == saved is not None
 

@@ -24,10 +24,6 @@ def test_is_fresh__newest_release_file__is_what_the_contracts_give() -> None:
     assert artifacts.is_fresh(), "run `rackstream run export_abis`; CONTRIBUTING.md lists all steps"
 
 
-def test_is_preview_fresh__file_of_the_previews__is_what_the_contracts_give() -> None:
-    assert artifacts.is_preview_fresh(), "run `rackstream run export_abis`"
-
-
 @pytest.mark.usefixtures("fresh_current")
 def test_current__contracts_as_in_the_newest_release__is_that_release(
     monkeypatch: pytest.MonkeyPatch,

@@ -446,7 +446,6 @@ def test_show__sound_deployment__agrees_and_fits_80_columns(
     rows = {row[0]: row for row in _rows(text)}
     for key, entry in market.record.contracts().items():
         assert rows[key][1:] == [entry.address, market.record.release_of(key).name]
-    assert rows["Leases"][1:] == [market.record.addresses()["Leases"], "preview"]
     assert rows["oracle admin"][1] == oracle_admin.address
     assert rows["issuer of cluster 1"][1] == market.life.issuer.address
     assert not re.search(r"role \d", text)

@@ -41,6 +41,9 @@ KEYS = [
     "X402Settler",
     "RelatedParties",
     "Offering",
+    "ShareMarket",
+    "Leases",
+    "ShareLoans",
 ]
 
 
@@ -79,6 +82,9 @@ def addresses(system: System) -> list[str]:
         system.settler,
         system.related,
         system.offering,
+        system.share_market,
+        system.leases,
+        system.share_loans,
     )
     return [contract.address for contract in contracts]
 

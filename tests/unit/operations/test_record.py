@@ -48,6 +48,9 @@ KEYS = [
     "X402Settler",
     "RelatedParties",
     "Offering",
+    "ShareMarket",
+    "Leases",
+    "ShareLoans",
 ]
 OTHER_HASH = "0x" + "ee" * 32
 
@@ -293,9 +296,7 @@ def test_roll_out__died_at_the_record_of_a_contract__is_continued(
     assert record.addresses()[key] == last
     assert record.findings() == []
     # Nothing was deployed twice.
-    assert len(_contracts_created_by(deployer)) - before == len(KEYS) + len(
-        record.deployment.previews
-    )
+    assert len(_contracts_created_by(deployer)) - before == len(KEYS)
     found = [line for line in lines if line.startswith(f"{key}: created by an interrupted run")]
     assert bool(found) == (moment == "before")
 

@@ -13,7 +13,7 @@ from ape.api import AccountAPI
 
 from rackstream.chain import deployments
 from rackstream.chain.contract_releases import load
-from rackstream.chain.deployments import ContractRecord
+from rackstream.chain.deployments import MARKET, ContractRecord
 from rackstream.chain.views import IncomeKind
 from rackstream.errors import DeploymentMissing
 from rackstream.operations import clusters, income
@@ -23,7 +23,9 @@ from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.roles import REPLACEMENT_ROLE
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import DeploymentError, RoleHolders
+from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.borrowing import offer_and_borrow
+from tests.support.market_tour import tour_market
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import HARD_CAP
 from tests.support.scenario import SHARE, USD, Scenario, default_spec
@@ -239,7 +241,8 @@ def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_t
     list(roll_out(admin, role_holders, None, copied))
 
     record = Record(copied)
-    assert record.contracts() == {**before, "Offering": record.deployment.contracts["Offering"]}
+    assert record.contracts().items() >= before.items()
+    assert record.contracts().keys() - before.keys() == {"Offering", *MARKET}
     assert record.release_of("Waterfall").name == "0.1.0"
     assert record.system().authority.hasRole(REPLACEMENT_ROLE, registrar) == (True, 14 * 86_400)
 
@@ -247,9 +250,8 @@ def test_roll_out__first_release_run_by_its_admin__adds_the_offering_and_keeps_t
 def test_roll_out__admin_sends_the_printed_transaction__anybody_adds_the_offering(
     copied: Path, deployer: AccountAPI, admin: AccountAPI, role_holders: RoleHolders
 ) -> None:
-    before = chain.blocks.height
     *_, hint, _ = roll_out(deployer, role_holders, None, copied)
-    assert chain.blocks.height == before
+    assert Record(copied).deployment.find("Offering") is None
 
     *_, to, _, data = hint.split()
     admin.transfer(to, 0, data=data)
@@ -290,3 +292,58 @@ def test_offering__added_to_the_first_release__sells_shares_and_serves_a_loan(
     assert cluster.raised.share.balanceOf(holder) == HARD_CAP * SHARE
     _, (assigned,), _ = system.waterfall.tranches(cluster.raised.cluster_id)
     assert assigned == cluster.facility.serviceDueUsd6(chain.blocks.head.timestamp) > 0
+
+
+def test_market__added_to_the_first_release_by_anybody__works_without_an_offering(
+    old: Old,
+    tmp_path: Path,
+    role_holders: RoleHolders,
+    scenario: Scenario,
+    admin: AccountAPI,
+    oracle_admin: AccountAPI,
+    newcomer: AccountAPI,
+    other_holder: AccountAPI,
+) -> None:
+    shutil.copy(old.record.path, tmp_path)
+    with pytest.raises(DeploymentMissing, match="run deploy` adds it, signed by any account"):
+        LeaseDesk(Record(tmp_path))
+
+    list(roll_out(newcomer, role_holders, None, tmp_path))
+
+    record = Record(tmp_path)
+    assert record.contracts().keys() - old.record.contracts().keys() == MARKET
+    assert record.system().releases["ClusterShare"].name == "0.1.0"
+    life = replace(scenario, system=record.system())
+    tour_market(life, admin, oracle_admin, other_holder, newcomer)
+
+
+def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
+    deployer: AccountAPI,
+    newcomer: AccountAPI,
+    role_holders: RoleHolders,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with installed(tmp_path / "releases", {"0.2.0": load("0.2.0")}):
+        list(roll_out(deployer, role_holders, None, tmp_path))
+    before, nonce, add = Record(tmp_path).contracts(), newcomer.nonce, Record._add
+
+    def die(self: Record, key: str, *arguments: object) -> None:
+        if key == "Leases":
+            raise KeyboardInterrupt
+        add(self, key, *arguments)  # type: ignore[arg-type]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Record, "_add", die)
+        with pytest.raises(KeyboardInterrupt):
+            list(roll_out(newcomer, role_holders, None, tmp_path))
+    with pytest.raises(DeploymentMissing, match="signed by any account"):
+        Record(tmp_path).system().leases.address  # noqa: B018
+    found, *_ = roll_out(newcomer, role_holders, None, tmp_path)
+
+    record = Record(tmp_path)
+    assert found == "Leases: created by an interrupted run, now recorded"
+    assert record.contracts().items() >= before.items()
+    assert record.contracts().keys() - before.keys() == MARKET
+    assert newcomer.nonce - nonce == len(MARKET)
+    assert record.system().releases["Vehicle"].name == "0.2.0"

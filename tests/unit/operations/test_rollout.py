@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -10,17 +11,23 @@ from pathlib import Path
 import pytest
 from ape import chain, project
 from ape.api import AccountAPI
+from rich.console import Console
 
 from rackstream.chain import deployments
 from rackstream.chain.contract_releases import UNRELEASED, Release
+from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.networks import MAIN_NETWORKS
+from rackstream.localnet import cluster_setup
+from rackstream.operations.console import status
 from rackstream.operations.deployment import artifacts, roles, rollout, system
 from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import granted_so_far
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import DeploymentError, RoleHolders
+from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.usd import make_older
+from tests.support.versions import installed, without, without_market
 
 
 def test_roll_out__again__sends_nothing(
@@ -53,7 +60,7 @@ def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_c
 ) -> None:
     contracts = dict(record.deployment.contracts)
     entry = replace(contracts.pop("Offering"), source_hash="0x" + "11" * 32, release=UNRELEASED)
-    previews = {**record.deployment.previews, "Offering": entry}
+    previews = {"Offering": entry}
     earlier = replace(record.deployment, contracts=contracts, previews=previews)
     deployments.save(tmp_path, earlier)
     before = chain.blocks.height
@@ -65,6 +72,62 @@ def test_roll_out__offering_that_was_a_preview__stays_in_use_and_only_its_code_c
     other = replace(entry, code_hash="0x" + "22" * 32)
     deployments.save(tmp_path, replace(earlier, previews={"Offering": other}))
     assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [("Offering", "code")]
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
+    deployer: AccountAPI, role_holders: RoleHolders, tmp_path: Path, is_interrupted: bool
+) -> None:
+    start = PendingRecord(deployer.address, deployer.nonce, chain.blocks.height)
+    with installed(tmp_path / "releases", {"0.2.9": without(artifacts.current(), "ShareLoans")}):
+        list(roll_out(deployer, role_holders, None, tmp_path))
+    known = deployments.load(tmp_path, 31337)
+    contracts = {name: replace(one, release=UNRELEASED) for name, one in known.contracts.items()}
+    previews = {
+        name: replace(contracts.pop(name), constructor_arguments={}, source_hash="0x" + "11" * 32)
+        for name in ("ShareMarket", "Leases")
+    }
+    pending = start if is_interrupted else None
+    deployments.save(
+        tmp_path, replace(known, contracts=contracts, previews=previews, pending=pending)
+    )
+    assert Record(tmp_path).system().leases.address == previews["Leases"].address
+
+    list(roll_out(deployer, role_holders, None, tmp_path))
+
+    record, output = Record(tmp_path), Console(file=io.StringIO())
+    assert record.deployment.previews == previews
+    assert list(record.contracts()) == [*contracts, "ShareLoans"]
+    assert LeaseDesk(record).contract.address == previews["Leases"].address
+    assert status.show(record, output)
+    assert output.file.getvalue().count("preview ") == 2
+
+
+def test_with_market__record_with_a_part_of_it__deploys_only_the_rest(
+    record: Record, deployer: AccountAPI, tmp_path: Path
+) -> None:
+    previews = {"Leases": record.deployment.contracts["Leases"]}
+    earlier, nonce = replace(without_market(record.deployment), previews=previews), deployer.nonce
+
+    deployments.save(tmp_path, cluster_setup.with_market(earlier))
+
+    later = Record(tmp_path)
+    assert list(later.contracts()) == [*earlier.contracts, "ShareMarket", "ShareLoans"]
+    assert (later.deployment.previews, later.deployment.pending) == (previews, None)
+    assert (deployer.nonce - nonce, later.findings()) == (2, [])
+
+
+def test_findings__preview_on_a_chain_that_is_not_local__is_found(
+    record: Record, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    previews = {"Waterfall": record.deployment.contracts["Leases"]}
+    deployments.save(tmp_path, replace(record.deployment, previews=previews))
+    monkeypatch.setattr("rackstream.operations.deployment.record.LOCAL_CHAIN_ID", 1)
+
+    assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [
+        ("Waterfall", "release")
+    ]
+    assert Record(tmp_path).addresses() == record.addresses()
 
 
 def test_roll_out__dispute_window__is_set_once(
@@ -285,5 +348,5 @@ def test_rehearse__chain_of_this_very_process__leaves_no_record(
     lines = list(rollout.rehearse(deployer, role_holders, None))
 
     assert lines[0].startswith("Rehearsal")
-    assert len(lines) == 19 + len(artifacts.PREVIEWS)
+    assert len(lines) == 22
     assert not list(tmp_path.iterdir())

@@ -40,10 +40,10 @@ def show(record: Record, output: Console | None = None) -> bool:
 
 def _show_contracts(record: Record, findings: list[Finding], output: Console) -> None:
     table = table_of(f"Chain {record.chain_id}: {record.path}", "contract", "address", "release")
-    previews = record.deployment.previews
+    released = record.contracts()
     differing = {finding.key for finding in findings}
-    for key, entry in (record.contracts() | dict(previews)).items():
-        release = "preview" if key in previews else record.release_of(key).name
+    for key, entry in record.entries().items():
+        release = record.release_of(key).name if key in released else "preview"
         table.add_row(
             key,
             str(entry.address),

@@ -64,12 +64,6 @@ CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
     OFFERING: ("Authority", "ClusterRegistry", "IdentityRegistry", "Waterfall", "stablecoin"),
     "Vehicle": ("system", "sponsor"),
     "Facility": ("name", "symbol", "vehicle", "clusterId", "principal", "rate", "system"),
-}
-"""Contracts in the order of deployment, with the sources of their constructor arguments. The format
-is described in `rackstream.chain.contract_releases`."""
-
-
-PREVIEWS: Final[Mapping[str, tuple[str, ...]]] = {
     "ShareMarket": ("ClusterRegistry", "stablecoin"),
     "Leases": ("Authority", "ClusterRegistry", "MetricsOracle", "Waterfall", "stablecoin"),
     "ShareLoans": (
@@ -81,7 +75,8 @@ PREVIEWS: Final[Mapping[str, tuple[str, ...]]] = {
         "stablecoin",
     ),
 }
-"""The same of the contracts that belong to no release yet."""
+"""Contracts in the order of deployment, with the sources of their constructor arguments. The format
+is described in `rackstream.chain.contract_releases`."""
 
 
 def compiled() -> Release:
@@ -89,21 +84,10 @@ def compiled() -> Release:
     return Release(UNRELEASED, {name: _compiled(name) for name in CONSTRUCTORS})
 
 
-def compiled_previews() -> Release:
-    """The previews compiled from the current sources. Only in a checkout."""
-    return Release(UNRELEASED, {name: _compiled(name) for name in PREVIEWS})
-
-
 def is_fresh() -> bool:
     """Whether the newest release file matches the current sources. Only in a checkout."""
     path = contract_releases.path_of(contract_releases.newest_name())
     return path.read_text() == contract_releases.render(compiled())
-
-
-def is_preview_fresh() -> bool:
-    """Whether the file of the previews matches the current sources. Only in a checkout."""
-    path = contract_releases.PREVIEWS
-    return path.exists() and path.read_text() == contract_releases.render(compiled_previews())
 
 
 @cache
@@ -123,18 +107,11 @@ def container(name: str, release: Release) -> Any:
     return contract_build.containers(release)[name]
 
 
-def preview(name: str) -> Any:
-    """Ape's ContractContainer of a preview."""
-    if contract_build.is_checkout():
-        return contract_build.contracts()[name]
-    return contract_build.containers(contract_releases.previews())[name]
-
-
 def _compiled(name: str) -> ReleasedContract:
     contract_type = contract_build.contracts()[name].contract_type
     code = str(contract_type.deployment_bytecode.bytecode)
     return ReleasedContract(
-        {**CONSTRUCTORS, **PREVIEWS}[name],
+        CONSTRUCTORS[name],
         roles.RESTRICTED.get(name, {}),
         roles.HELD.get(name),
         bytes.fromhex(code.removeprefix("0x")),

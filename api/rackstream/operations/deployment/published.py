@@ -170,5 +170,4 @@ def _require_addition(known: Deployment, published: Deployment, url: str) -> Non
 
 def _entries(deployment: Deployment) -> dict[str, object]:
     shares = {f"share of cluster {key}": entry for key, entry in deployment.shares.items()}
-    contracts = {**deployment.contracts, **deployment.previews}
-    return {"stablecoin": deployment.stablecoin, **contracts, **shares}
+    return {"stablecoin": deployment.stablecoin, **deployment.singletons, **shares}

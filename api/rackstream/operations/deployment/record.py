@@ -24,11 +24,10 @@ from ape.contracts import ContractInstance
 from rackstream.chain import contract_releases, deployments
 from rackstream.chain.abi import decode, encode, type_of
 from rackstream.chain.contract_releases import UNRELEASED, Release, ReleasedContract
-from rackstream.chain.deployments import Argument, ContractRecord, Deployment, PendingRecord
+from rackstream.chain.deployments import MARKET, Argument, ContractRecord, Deployment, PendingRecord
 from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentMissing
-from rackstream.operations.deployment import artifacts
 from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER, SHARE, current
 from rackstream.operations.deployment.network import connected_chain_id
 from rackstream.operations.deployment.system import DeploymentError, System, instance
@@ -40,7 +39,7 @@ DIRECTORY = Path("deployments")
 
 @dataclass(frozen=True)
 class Finding:
-    """A difference from the record. `what` is one of code, source, arguments, transaction."""
+    """A difference from the record, in the code, source, arguments, transaction or release."""
 
     key: str
     what: str
@@ -101,14 +100,17 @@ class Record:
     # -- reading ----------------------------------------------------------------------------------
 
     def contracts(self) -> dict[str, ContractRecord]:
-        """Every recorded contract by key: singletons by name, shares as `ClusterShare:<id>`."""
+        """The contracts except previews: singletons by name, shares as `ClusterShare:<id>`."""
         shares = {share_key(key): record for key, record in self.deployment.shares.items()}
         return {**self.deployment.contracts, **shares}
 
+    def entries(self) -> dict[str, ContractRecord]:
+        """The same with the previews."""
+        return {**self.deployment.singletons, **self.contracts()}
+
     def addresses(self) -> dict[str, str]:
         """Every recorded address by key, for `deploy_system` and `deploy_share`."""
-        recorded = {**self.contracts(), **self.deployment.previews}
-        return {key: str(record.address) for key, record in recorded.items()}
+        return {key: str(record.address) for key, record in self.entries().items()}
 
     def releases(self) -> dict[str, Release]:
         """The release of every contract, recorded or still to be deployed, in order of deployment.
@@ -150,7 +152,8 @@ class Record:
     def system(self) -> System:
         """The recorded contracts. Raises DeploymentMissing with the first missing one.
 
-        Contracts from later releases than the system's may be missing: see NotDeployed.
+        The market's contracts, and those from later releases than the system's, may be missing: see
+        NotDeployed.
         """
         if not self.deployment.contracts:
             raise DeploymentMissing(self.chain_id, f"no record {self.path}")
@@ -162,7 +165,7 @@ class Record:
         for name, release in releases.items():
             if name in addresses:
                 contracts[name] = instance(name, addresses[name], release)
-            elif release is releases[SHARE] and name not in PER_CLUSTER:
+            elif release is releases[SHARE] and name not in PER_CLUSTER | MARKET:
                 raise DeploymentMissing(self.chain_id, name)
         return System.of(contracts, releases)
 
@@ -179,8 +182,8 @@ class Record:
            followed by the recorded constructor arguments.
         4. The addresses of other contracts in its constructor arguments are the recorded ones.
 
-        Contracts that belong to no release are only compared with their recorded code, because
-        their sources change with any version.
+        Previews are only compared with their recorded code, because no release has their sources.
+        That proves nothing about the code, so they are accepted on local chains only.
         """
         found: list[Finding] = []
         for key, record in self.contracts().items():
@@ -192,6 +195,8 @@ class Record:
             found += self._wiring_findings(key, record, released)
         for key, record in self.deployment.previews.items():
             found += self._code_findings(key, record)
+            if self.chain_id != LOCAL_CHAIN_ID:
+                found.append(Finding(key, "release", "none", "one on a chain that is not local"))
         return found
 
     def verify(self, *, sources: bool = True) -> None:
@@ -310,21 +315,6 @@ class Record:
         )
         self._note_progress(receipt.sender)
 
-    def add_preview(self, name: str, instance: ContractInstance) -> None:
-        """Record a new contract that belongs to no release."""
-        receipt = chain.get_receipt(instance.txn_hash)
-        entry = ContractRecord(
-            Address(instance.address),
-            int(receipt.block_number),
-            str(receipt.txn_hash),
-            {},
-            _compiled_hash(name),
-            _hash(bytes(chain.provider.get_code(instance.address))),
-            UNRELEASED,
-        )
-        previews = {**self.deployment.previews, name: entry}
-        self._save(replace(self.deployment, previews=previews))
-
     def recover(self) -> list[str]:
         """Record the contracts that an interrupted deployment created but did not record.
 
@@ -357,7 +347,7 @@ class Record:
             # Vehicles and facilities are not recorded: the registry leads to them.
             if name in PER_CLUSTER - {SHARE}:
                 continue
-            if not sent.startswith(released.creation_code) or name in self.deployment.contracts:
+            if not sent.startswith(released.creation_code) or self.deployment.find(name):
                 continue
             values = decode(_types(released), sent[len(released.creation_code) :])
             names = [parameter["name"] for parameter in released.inputs]
@@ -428,11 +418,6 @@ def _code(key: str, release: Release) -> ReleasedContract:
     if released is None:
         raise DeploymentError(f"{key} is recorded, but release {release.name} has no such contract")
     return released
-
-
-def _compiled_hash(name: str) -> str:
-    code = artifacts.preview(name).contract_type.deployment_bytecode.bytecode
-    return _hash(bytes.fromhex(str(code).removeprefix("0x")))
 
 
 def _types(released: ReleasedContract) -> list[str]:

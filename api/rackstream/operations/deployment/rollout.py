@@ -16,13 +16,12 @@ from rackstream.chain.contracts import Stablecoin
 from rackstream.chain.networks import MAIN_NETWORKS
 from rackstream.domain.signing.codec import to_hex
 from rackstream.operations.deployment import roles
-from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER, PREVIEWS
+from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER
 from rackstream.operations.deployment.financing_contracts import (
     REPLACEMENT_NOTICE_SECONDS,
     has_replacement_notice,
 )
 from rackstream.operations.deployment.network import connected_chain_id, query_chain
-from rackstream.operations.deployment.previews import deploy_preview
 from rackstream.operations.deployment.record import DIRECTORY, Record
 from rackstream.operations.deployment.system import (
     DeploymentError,
@@ -91,10 +90,9 @@ def roll_out(
     3. Choose the stablecoin, and note what it does not support. `test_dollar` deploys TestUsd,
        which has no value, except on a main network.
     4. Deploy missing contracts, recording each before the next one, and grant missing roles. A new
-       deployment gets the dispute window.
-    5. Add the Offering, and on a local chain the previews. From then on, replacing an issuer needs
-       notice, so an existing deployment gets them only with its admin's agreement.
-    6. Verify everything again.
+       deployment gets the dispute window. With an Offering, replacing an issuer needs notice, so an
+       existing deployment gets one only with its admin's agreement. The market needs no agreement.
+    5. Verify everything again.
 
     On a chain that is not local, contracts must belong to a release unless `unreleased` is set.
     """
@@ -139,10 +137,6 @@ def roll_out(
             dispute_window_seconds=dispute_window_seconds,
             replacement_notice_seconds=REPLACEMENT_NOTICE_SECONDS if OFFERING in releases else 0,
         )
-        if OFFERING in releases and record.chain_id == LOCAL_CHAIN_ID:
-            for name in PREVIEWS:
-                if name not in before:
-                    record.add_preview(name, deploy_preview(name, system, deployer))
     record.verify()
     for key, address in record.addresses().items():
         yield f"{key:20} {address}  {'as recorded' if key in before else 'deployed'}"

@@ -22,7 +22,8 @@ from eth_utils.address import is_address, to_checksum_address
 from eth_utils.crypto import keccak
 
 from rackstream.chain.contract_releases import Release
-from rackstream.errors import DeploymentMissing, RackstreamError
+from rackstream.chain.deployments import MARKET, not_deployed
+from rackstream.errors import RackstreamError
 from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import (
     OFFERING,
@@ -90,10 +91,7 @@ class NotDeployed:
         self._name = name
 
     def __getattr__(self, _: str) -> NoReturn:
-        raise DeploymentMissing(
-            connected_chain_id(),
-            f"{self._name}. `rackstream run deploy` adds it, signed by the Authority's admin",
-        )
+        raise not_deployed(connected_chain_id(), self._name)
 
 
 @dataclass(frozen=True)
@@ -121,6 +119,9 @@ class System:
     settler: ContractInstance
     related: ContractInstance
     offering: ContractInstance
+    share_market: ContractInstance
+    leases: ContractInstance
+    share_loans: ContractInstance
 
     @classmethod
     def of(cls, contracts: Mapping[str, Any], releases: Mapping[str, Release]) -> System:
@@ -156,6 +157,9 @@ _FIELDS: Final[Mapping[str, str]] = {
     "settler": "X402Settler",
     "related": "RelatedParties",
     "offering": OFFERING,
+    "share_market": "ShareMarket",
+    "leases": "Leases",
+    "share_loans": "ShareLoans",
 }
 """Field of System → name of its contract."""
 
@@ -289,6 +293,15 @@ def deploy_share(
     return _deploy_or_reuse(
         key, system.releases[SHARE], arguments, deployer, recorded or {}, on_deployed
     )
+
+
+def deploy_market(system: System, deployer: AccountAPI, on_deployed: OnDeployed) -> None:
+    """Deploy only the market's contracts that the system lacks. They need no roles."""
+    sources = {**system.by_name(), "stablecoin": system.stablecoin}
+    for name, release in system.releases.items():
+        if name in MARKET and name not in sources:
+            arguments = tuple(sources[source] for source in release.contracts[name].constructor)
+            _deploy_or_reuse(name, release, arguments, deployer, {}, on_deployed)
 
 
 def selector(contract: ContractInstance, function: str) -> bytes:

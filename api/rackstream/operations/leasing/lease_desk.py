@@ -22,8 +22,8 @@ from rackstream.market.lease_book import LeaseBook, PostedLeaseOffer
 from rackstream.market.lease_reader import LeaseReader
 from rackstream.market.statement_collector import AgreedStatement, StatementCollector
 from rackstream.operations.deployment.network import query_chain, simulate
-from rackstream.operations.deployment.previews import preview_of
 from rackstream.operations.deployment.record import Record
+from rackstream.operations.deployment.system import instance
 from rackstream.operations.events import events_of
 from rackstream.operations.income import approve
 from rackstream.operations.leasing.lease_refusals import (
@@ -45,7 +45,7 @@ class LeaseDesk:
 
     def __init__(self, record: Record) -> None:
         self.system = record.system()
-        self.contract = preview_of(record, Leases.ABI)
+        self.contract = instance(Leases.ABI, record.deployment.address_of(Leases.ABI))
         self._deployment = record.deployment
 
     def now(self) -> int:

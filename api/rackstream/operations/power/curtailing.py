@@ -18,7 +18,6 @@ from rackstream.market.curtailments import Curtailment, CurtailmentReader
 from rackstream.market.lease_reader import LeaseReader
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.previews import preview_of
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.power.power_bill import kwh_with_cooling, period_of
 from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
@@ -107,6 +106,6 @@ def announce(record: Record, cluster_id: int, planned: Curtailment, operator: Ac
     if not planned.gpus:
         announced_at(record, cluster_id, planned.epochs.start)
     if planned not in read_curtailments(record, cluster_id):
-        preview_of(record, "Leases").announceCurtailment(
+        record.system().leases.announceCurtailment(
             cluster_id, planned.epochs.start, planned.epochs.stop, planned.gpus, sender=operator
         )

@@ -80,7 +80,11 @@ class LeaseStatements:
         """
         contract = self._reader.contract
         if contract is None:
-            raise NotFound("this reporter's deployment record has no Leases", value=lease_id)
+            raise NotFound(
+                "this reporter's deployment record has no Leases. `rackstream run deploy` adds the"
+                " contract; then restart the reporter with the new record",
+                value=lease_id,
+            )
         book, now = await self._book()
         lease = book.lease(lease_id)
         first = lease.settled_until_epoch

@@ -17,7 +17,6 @@ from ape.contracts import ContractInstance
 from ethpm_types.abi import MethodABI
 
 from rackstream.operations.deployment import roles
-from rackstream.operations.deployment.artifacts import PREVIEWS
 from tests.support.access import (
     MISSING_POWER,
     UNAUTHORIZED,
@@ -89,7 +88,7 @@ def test_tables__every_authorised_contract__is_in_them() -> None:
         name
         for name, container in project.load_contracts().items()
         if any(abi.name == "setAuthority" for abi in container.contract_type.mutable_methods)
-        and name not in ABSTRACT | CODE_ALONE | FINANCE | PREVIEWS.keys()
+        and name not in ABSTRACT | CODE_ALONE | FINANCE
     }
     assert authorised == set(CONTRACTS) - UNGUARDED
 

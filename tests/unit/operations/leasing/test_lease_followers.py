@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import httpx
 import pytest
@@ -26,6 +25,7 @@ from rackstream.operations.console.revenue_audit import read_hours
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
 from tests.support.scenario import USD, travel_to_epoch
+from tests.support.versions import without_market
 from tests.unit.gateway.test_fleet import fleet, order, served_model
 
 
@@ -70,7 +70,7 @@ def test_book__deployment_without_leases__is_empty_and_needs_no_node(
     wait, client, record, lose_node
 ):
     lose_node()
-    assert wait(LeaseReader(client, replace(record.deployment, previews={})).book()).leases == {}
+    assert wait(LeaseReader(client, without_market(record.deployment)).book()).leases == {}
 
 
 def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(

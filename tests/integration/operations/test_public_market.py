@@ -1,0 +1,52 @@
+"""The market on a chain that is not local, deployed by an installed package."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import MARKET
+from rackstream.market.lease_reader import LeaseReader
+from tests.support.own_node import Node
+
+CHAIN_ID = 84_532
+
+
+@pytest.fixture
+def node() -> Iterator[Node]:
+    node = Node()
+    node.start(CHAIN_ID)
+    yield node
+    node.kill()
+
+
+async def test_roll_out__on_a_test_network__serves_a_trade_a_lease_and_a_loan(
+    node: Node, tmp_path: Path
+) -> None:
+    ran = await asyncio.to_thread(
+        subprocess.run,
+        [sys.executable, "-m", "tests.support.market_tour", node.url],
+        cwd=tmp_path,
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert ran.returncode == 0, ran.stderr
+    deployment = deployments.load(tmp_path, CHAIN_ID)
+    assert deployment.contracts.keys() >= MARKET
+    assert not deployment.previews
+    client = ChainClient(node.url, chain_id=CHAIN_ID, origin=deployment.origin)
+    try:
+        assert (await LeaseReader(client, deployment).book()).lease(1).gpus == 8
+    finally:
+        await client.close()
