@@ -18,6 +18,7 @@ import {ClusterSpec, ClusterStatus, IClusterRegistry} from "../registry/interfac
 import {IncomeKind, IRevenueSink} from "../revenue/interfaces/IRevenueSink.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {ILeases, Lease, LeaseOffer, Statement} from "./interfaces/ILeases.sol";
+import {LeaseMetadata} from "./LeaseMetadata.sol";
 import {OfferBook} from "./OfferBook.sol";
 import {RefusablePayment} from "./RefusablePayment.sol";
 
@@ -30,6 +31,9 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
     /// @dev Longer than a dispute can keep the hour from being Final. Otherwise an operator could cancel the refund for
     ///      an outage by disputing it.
     uint256 public constant OVERDUE_SECONDS = 14 days;
+
+    /// @notice After this many hours in which most GPU time was missing, ending a lease costs no fee.
+    uint256 public constant OUTAGE_HOURS = 72;
 
     /// @notice Most GPUs in one lease: their ids must fit into one transaction.
     uint256 public constant MAX_GPUS = 2048;
@@ -54,6 +58,12 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
         bool opened;
     }
 
+    /// @dev The hours of a lease's latest settlements in a row in which most GPU time was missing.
+    struct Outage {
+        uint32 fromEpoch;
+        uint32 untilEpoch;
+    }
+
     IAuthority public immutable AUTHORITY;
     IClusterRegistry public immutable REGISTRY;
     IMetricsOracle public immutable ORACLE;
@@ -67,6 +77,7 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
     mapping(address holder => uint256) public owedUsd6;
 
     mapping(uint256 leaseId => Lease) private _leases;
+    mapping(uint256 leaseId => Outage) private _outages;
     mapping(ClusterId clusterId => RentAccount) private _accounts;
 
     constructor(
@@ -234,9 +245,20 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
             _checkRange("untilEpoch", until, from + 1, _payableUntil(terms, _currentEpoch()));
             uint256 gpuSeconds = Epochs.EPOCH_SECONDS * terms.gpus * (until - from);
             _checkRange("missingGpuSeconds", statement.missingGpuSeconds, 0, gpuSeconds);
+            if (statement.missingGpuSeconds > gpuSeconds / 2) _recordOutage(statement.leaseId, from, until);
         }
         Quorum.check(statementDigest(statement), signatures, ORACLE.reporters());
         _settle(statement.leaseId, terms, until, statement.missingGpuSeconds, true);
+    }
+
+    /// @dev Otherwise a cluster that delivers nothing would earn the fee of a lessee who cannot wait.
+    function _recordOutage(uint256 leaseId, uint32 from, uint32 until) private {
+        Outage storage outage = _outages[leaseId];
+        if (outage.untilEpoch != from) outage.fromEpoch = from;
+        outage.untilEpoch = until;
+        if (until - outage.fromEpoch < OUTAGE_HOURS || _leases[leaseId].endFeeBps == 0) return;
+        _leases[leaseId].endFeeBps = 0;
+        emit FeeWaived(leaseId, _leases[leaseId].clusterId);
     }
 
     /// @inheritdoc ILeases
@@ -329,6 +351,11 @@ contract Leases is ILeases, OfferBook, ERC721, EIP712, Multicall, ReentrancyGuar
     }
 
     // ------------------------------------------------------------------ token
+
+    /// @notice The lease's terms, for wallets and exchanges.
+    function tokenURI(uint256 leaseId) public view override returns (string memory) {
+        return LeaseMetadata.uri(leaseId, lease(leaseId));
+    }
 
     /// @dev A listing on an exchange outlives the lease, so a buyer could otherwise pay for an empty token.
     function _update(address to, uint256 leaseId, address auth) internal override returns (address from) {

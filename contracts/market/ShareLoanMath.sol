@@ -32,14 +32,21 @@ library ShareLoanMath {
         loan.countedAt = uint40(block.timestamp);
     }
 
-    /// @dev The price at which `shares` repay the debt.
-    function floorUp(uint256 debtUsd6, uint256 shares) internal pure returns (uint256) {
-        return Math.ceilDiv(debtUsd6 * UNITS_PER_SHARE, shares);
+    /// @dev The price at which the saleable part of `held` repays the debt. `held` is not zero.
+    function floorUp(ShareLoan storage loan, uint256 held) internal view returns (uint256) {
+        uint256 least = loan.leastHolding;
+        return Math.ceilDiv(debtUp(loan) * UNITS_PER_SHARE, held > least ? held - least : held);
     }
 
-    /// @dev The shares that repay the debt at this price.
-    function sharesUp(uint256 debtUsd6, uint256 priceUsd6PerShare) internal pure returns (uint256) {
-        return Math.ceilDiv(debtUsd6 * UNITS_PER_SHARE, priceUsd6PerShare);
+    /// @dev The most of `held` that may be sold at this price.
+    function sharesUp(ShareLoan storage loan, uint256 held, uint256 priceUsd6PerShare)
+        internal
+        view
+        returns (uint256)
+    {
+        uint256 least = loan.leastHolding;
+        uint256 shares = Math.ceilDiv(debtUp(loan) * UNITS_PER_SHARE, priceUsd6PerShare) + least;
+        return shares + least > held ? held : shares;
     }
 
     function _interest(ShareLoan storage loan) private view returns (uint256) {

@@ -8,7 +8,7 @@ import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {Multicall} from "@openzeppelin/contracts/utils/Multicall.sol";
 import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 import {InflowPausable} from "../access/InflowPausable.sol";
-import {IHoldingRules} from "../compliance/interfaces/IHoldingRules.sol";
+import {IHoldingRules, Refusal} from "../compliance/interfaces/IHoldingRules.sol";
 import {Attestation, IIdentityRegistry} from "../compliance/interfaces/IIdentityRegistry.sol";
 import {IMetricsOracle} from "../oracle/interfaces/IMetricsOracle.sol";
 import {Cluster, ClusterStatus, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
@@ -37,6 +37,9 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
 
     /// @notice Shortest time for which each price of an auction stands, in seconds.
     uint40 public constant STEP_SECONDS = 1 days;
+
+    /// @notice How much longer each price stands after the least holding was raised, in seconds.
+    uint256 public constant TIGHTENED_SECONDS = 30 days;
 
     /// @dev The frozen amount that marks a completely frozen wallet.
     uint256 private constant FROZEN_WHOLE = type(uint64).max;
@@ -109,13 +112,13 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         uint256 leftUsd6 = _takeOffer(offer, amountUsd6);
         _checkBorrowable(position);
         _pledge(position, shares);
-        _checkLimit(position, offer.limitUsd6PerShare, amountUsd6);
+        uint64 leastHolding = _checkLimit(position, offer.limitUsd6PerShare, amountUsd6);
         paidOutUsd6 = _refinance(position, offer.maker, amountUsd6);
 
         ShareLoan storage loan = _loan(position);
         (loan.lender, loan.rateBps, loan.noticeDays) = (offer.maker, offer.rateBps, offer.noticeDays);
         (loan.principalUsd6, loan.countedAt) = (amountUsd6, uint40(block.timestamp));
-        loan.limitUsd6PerShare = offer.limitUsd6PerShare;
+        (loan.limitUsd6PerShare, loan.leastHolding) = (offer.limitUsd6PerShare, leastHolding);
         _emitBorrowed(position, offer, shares, paidOutUsd6, leftUsd6);
         STABLECOIN.safeTransferFrom(offer.maker, msg.sender, paidOutUsd6);
     }
@@ -154,8 +157,10 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     function _checkLimit(Position memory position, uint256 limitUsd6PerShare, uint256 amountUsd6)
         private
         view
+        returns (uint64 leastHolding)
     {
-        uint256 counted = Math.saturatingSub(_collateral(position), _leastHolding(position));
+        leastHolding = _leastHolding(position);
+        uint256 counted = Math.saturatingSub(_collateral(position), leastHolding);
         uint256 limitDown = counted * limitUsd6PerShare / ShareLoanMath.UNITS_PER_SHARE;
         if (amountUsd6 > limitDown) revert ShareLoans_OverLimit(amountUsd6, limitDown);
     }
@@ -190,6 +195,17 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         );
     }
 
+    /// @inheritdoc IShareLoans
+    function assign(ClusterId clusterId, address borrower, address lender) external nonReentrant {
+        Position memory position = _position(clusterId, borrower);
+        ShareLoan storage loan = _ownLoan(position);
+        if (lender == address(0) || lender == address(this) || lender == position.wallet) {
+            revert ShareLoans_InvalidLender(lender);
+        }
+        loan.lender = lender;
+        emit Assigned(clusterId, borrower, lender);
+    }
+
     // ------------------------------------------------------------------ repayment
 
     /// @inheritdoc IShareLoans
@@ -220,15 +236,29 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     /// @inheritdoc IShareLoans
     function release(ClusterId clusterId, address borrower) external nonReentrant returns (uint256 shares) {
         Position memory position = _position(clusterId, borrower);
-        _collect(position);
-        uint256 debt = _loan(position).debtUp();
-        if (debt != 0) revert ShareLoans_InDebt(debt);
         shares = _collateral(position);
         if (shares == 0) revert ShareLoans_NoCollateral(position.wallet);
         // A frozen holder gets the shares too: they are frozen there.
-        address holder = _lastSuccessor(position);
-        emit Released(clusterId, borrower, holder, shares);
-        position.share.safeTransferFrom(position.wallet, holder, shares);
+        _release(position, _lastSuccessor(position), shares);
+    }
+
+    /// @inheritdoc IShareLoans
+    function releaseTo(ClusterId clusterId, address borrower, address receiver, uint256 shares)
+        external
+        nonReentrant
+    {
+        Position memory position = _position(clusterId, borrower);
+        _checkHolder(position);
+        _checkRange("shares", shares, 1, _collateral(position));
+        _release(position, receiver, shares);
+    }
+
+    function _release(Position memory position, address receiver, uint256 shares) private {
+        _collect(position);
+        uint256 debt = _loan(position).debtUp();
+        if (debt != 0) revert ShareLoans_InDebt(debt);
+        emit Released(position.clusterId, position.borrower, receiver, shares);
+        position.share.safeTransferFrom(position.wallet, receiver, shares);
     }
 
     /// @inheritdoc IShareLoans
@@ -266,6 +296,8 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         uint256 debt = loan.debtUp();
         if (debt == 0) delete _loans[position.clusterId][position.borrower];
         emit Repaid(position.clusterId, position.borrower, lender, source, interestUsd6, principalUsd6, debt);
+        // The lender can then forgive a debt, and so free the shares, even if the stablecoin blocks this contract.
+        if (payer == lender) return;
         if (!STABLECOIN.tryMove(payer, lender, amountUsd6)) _defer(payer, lender, amountUsd6);
     }
 
@@ -294,7 +326,7 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
 
     /// @inheritdoc IShareLoans
     function callLoan(ClusterId clusterId, address borrower) external nonReentrant {
-        ShareLoan storage loan = _ownLoan(clusterId, borrower);
+        ShareLoan storage loan = _ownLoan(_position(clusterId, borrower));
         if (loan.noticeEndsAt != 0) revert ShareLoans_AlreadyCalled(loan.noticeEndsAt);
         uint40 endsAt = uint40(block.timestamp + uint256(loan.noticeDays) * 1 days);
         uint64 price = loan.limitUsd6PerShare * START_MULTIPLE;
@@ -305,7 +337,7 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
 
     /// @inheritdoc IShareLoans
     function withdrawCall(ClusterId clusterId, address borrower) external nonReentrant {
-        ShareLoan storage loan = _ownLoan(clusterId, borrower);
+        ShareLoan storage loan = _ownLoan(_position(clusterId, borrower));
         if (loan.noticeEndsAt == 0) revert ShareLoans_NotCalled();
         (loan.noticeEndsAt, loan.lowerFromAt, loan.auctionUsd6PerShare) = (0, 0, 0);
         emit CallWithdrawn(clusterId, borrower);
@@ -320,25 +352,33 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         Position memory position = _position(clusterId, borrower);
         ShareLoan storage loan = _openLoan(position);
         if (loan.noticeEndsAt == 0) revert ShareLoans_NotCalled();
-        if (block.timestamp < loan.lowerFromAt) revert ShareLoans_TooEarly(loan.lowerFromAt);
-        if (position.status == ClusterStatus.Retired) revert ShareLoans_Retired(clusterId);
-        _checkNotPaused();
-        if (position.share.getFrozenTokens(position.wallet) != 0 || !position.share.canSend(position.wallet))
-        {
-            revert ShareLoans_CollateralFrozen(position.wallet);
-        }
+        _checkLowerable(position, loan);
         uint256 shares = _collateral(position);
         if (shares == 0) revert ShareLoans_NoCollateral(position.wallet);
 
         // The stored price stops at the floor. If it fell on unseen, a repayment would drop the price at once.
         uint256 price = loan.auctionUsd6PerShare;
-        priceUsd6PerShare = Math.max(price - price / 5, ShareLoanMath.floorUp(loan.debtUp(), shares));
+        priceUsd6PerShare = Math.max(price - price / 5, loan.floorUp(shares));
         if (priceUsd6PerShare >= price) revert ShareLoans_AtFloor(priceUsd6PerShare);
         loan.auctionUsd6PerShare = uint64(priceUsd6PerShare);
         loan.lowerFromAt = uint40(block.timestamp) + STEP_SECONDS;
         emit PriceLowered(clusterId, borrower, priceUsd6PerShare);
         // Reverts while the stablecoin is paused or blocks this contract, when nobody could repay or buy.
         STABLECOIN.safeTransfer(address(this), 0);
+    }
+
+    function _checkLowerable(Position memory position, ShareLoan storage loan) private view {
+        uint256 fromAt = loan.lowerFromAt;
+        if (_leastHolding(position) > loan.leastHolding) fromAt += TIGHTENED_SECONDS;
+        if (block.timestamp < fromAt) revert ShareLoans_TooEarly(fromAt);
+        if (position.status == ClusterStatus.Retired) revert ShareLoans_Retired(position.clusterId);
+        _checkNotPaused();
+        // A move of nothing to nobody meets only the rules for the sender.
+        // slither-disable-next-line unused-return
+        (Refusal refusal,) = _rules().refusalOf(address(position.share), position.wallet, address(0), 0, 0, 0);
+        if (refusal != Refusal.None || position.share.getFrozenTokens(position.wallet) != 0) {
+            revert ShareLoans_CollateralFrozen(position.wallet);
+        }
     }
 
     /// @inheritdoc IShareLoans
@@ -388,20 +428,17 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
 
     function _sale(Position memory position) private view returns (uint256 price, uint256 shares) {
         ShareLoan storage loan = _loan(position);
-        (uint256 debt, uint256 held) = (loan.debtUp(), _collateral(position));
+        uint256 held = _collateral(position);
         if (held == 0 || position.status == ClusterStatus.Retired) return (0, 0);
-        uint256 least = _leastHolding(position);
         // A loan without debt is deleted, so neither price applies to it.
-        if (loan.noticeEndsAt != 0 && block.timestamp >= loan.noticeEndsAt) {
-            price = Math.max(loan.auctionUsd6PerShare, ShareLoanMath.floorUp(debt, held));
-        }
+        if (block.timestamp >= loan.noticeEndsAt) price = loan.auctionUsd6PerShare;
         // A price that was set with a stolen key does not outlast the recovery.
         if (block.timestamp < loan.askUntil && loan.asker == _holder(position)) {
-            uint256 floor = ShareLoanMath.floorUp(debt, held > least ? held - least : held);
-            uint256 asked = Math.max(loan.askUsd6PerShare, floor);
-            if (price == 0 || asked < price) price = asked;
+            price = price == 0 ? loan.askUsd6PerShare : Math.min(price, loan.askUsd6PerShare);
         }
-        if (price != 0) shares = Math.min(held, ShareLoanMath.sharesUp(debt, price) + least);
+        if (price == 0) return (0, 0);
+        price = Math.max(price, loan.floorUp(held));
+        shares = loan.sharesUp(held, price);
     }
 
     // ------------------------------------------------------------------ views
@@ -461,8 +498,8 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         if (loan.lender == address(0)) revert ShareLoans_NoDebt(position.clusterId, position.borrower);
     }
 
-    function _ownLoan(ClusterId clusterId, address borrower) private view returns (ShareLoan storage loan) {
-        loan = _openLoan(_position(clusterId, borrower));
+    function _ownLoan(Position memory position) private view returns (ShareLoan storage loan) {
+        loan = _openLoan(position);
         if (msg.sender != loan.lender) revert ShareLoans_NotTheLender(msg.sender, loan.lender);
     }
 
@@ -470,8 +507,12 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         return position.share.availableBalanceOf(position.wallet);
     }
 
-    function _leastHolding(Position memory position) private view returns (uint256) {
-        return IHoldingRules(address(IDENTITIES)).limitsOf(address(position.share)).minHolding;
+    function _leastHolding(Position memory position) private view returns (uint64) {
+        return _rules().limitsOf(address(position.share)).minHolding;
+    }
+
+    function _rules() private view returns (IHoldingRules) {
+        return IHoldingRules(address(IDENTITIES));
     }
 
     /// @dev One iteration per recovery of the wallet. Each recovery takes two offices and two weeks.

@@ -33,6 +33,7 @@ class LeaseModel:
     fee: Fraction
     hours: list[int]
     ended: bool = False
+    outage: list[int] = field(default_factory=list)
 
 
 @dataclass
@@ -82,6 +83,10 @@ class MarketModel:
             return False
         if missing > len(hours) * lease.gpus:
             return False
+        if hours and missing > Fraction(len(hours) * lease.gpus, 2):
+            lease.outage = (lease.outage if hours[0] - 1 in lease.outage else []) + hours
+            if len(lease.outage) >= 72:
+                lease.fee = Fraction(0)
         return self._release(lease, hours, missing)
 
     def settle_overdue(self, lease: LeaseModel) -> bool:

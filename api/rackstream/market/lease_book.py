@@ -23,6 +23,7 @@ LEASE_EVENTS: Final = (
     "KeySet",
     "Placed",
     "Settled",
+    "FeeWaived",
     "Ended",
     "RentPassed",
     "RefundDeferred",
@@ -168,6 +169,8 @@ def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
         gpu_ids = frozenset(fields["gpuIds"])
         placement = Placement(fields["fromEpoch"], gpu_ids, _printable(fields["host"]))
         return replace(lease, placements=(*lease.placements, placement))
+    if event.name == "FeeWaived":
+        return replace(lease, end_fee_bps=0)
     if event.name == "Ended":
         # A lease that its holder has ended can be cut shorter when its cluster retires.
         before = lease.early_end or EarlyEnd(0, 0, tx_hash)

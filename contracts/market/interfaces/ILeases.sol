@@ -114,6 +114,8 @@ interface ILeases is IOfferBook, IERC721 {
         uint256 earnedUsd6,
         bool stated
     );
+    /// @notice After a long outage, the lease's `endFeeBps` is 0.
+    event FeeWaived(uint256 indexed leaseId, ClusterId indexed clusterId);
     /// @notice The lease now stops at `untilEpoch`. The later hours' rent was split into a refund and the cluster's fee.
     event Ended(
         uint256 indexed leaseId,
@@ -193,6 +195,9 @@ interface ILeases is IOfferBook, IERC721 {
     /// @notice Cut a lease short and refund the later hours; earlier hours are settled as usual. The holder can end it from
     ///         the next hour on, for the fee. Once the cluster is Retired anyone can, from the hour after its last epoch
     ///         and without a fee.
+    ///
+    ///         The fee is waived for good once settlements in a row cover 72 hours or more, and each of them states more than
+    ///         half of its GPU time as missing.
     function end(uint256 leaseId) external;
 
     /// @notice Pay `dueUsd6` into the Waterfall as lease income. Open to all. Reverts while the Waterfall or the stablecoin

@@ -30,6 +30,7 @@ struct LoanOffer {
 /// @notice A loan as it is stored. All fields are zero while nothing is owed.
 /// @param noticeEndsAt Unix second at which the auction starts; 0 unless the loan is called.
 /// @param interest Unpaid interest at `countedAt`, exactly: in 10⁻⁶ dollars / (10,000 × seconds in 365 days).
+/// @param leastHolding The share's least holding when the loan began.
 /// @param auctionUsd6PerShare The auction's price, before the floor applies; 0 unless the loan is called.
 /// @param lowerFromAt First Unix second in which `lower` can be called; 0 unless the loan is called.
 /// @param askUsd6PerShare The price that `asker` set. It applies before the Unix second `askUntil`.
@@ -42,11 +43,12 @@ struct ShareLoan {
     uint128 interest;
     uint40 countedAt;
     uint64 limitUsd6PerShare;
+    uint64 leastHolding;
     uint64 auctionUsd6PerShare;
-    uint64 askUsd6PerShare;
     uint40 lowerFromAt;
-    address asker;
+    uint64 askUsd6PerShare;
     uint40 askUntil;
+    address asker;
 }
 
 /// @notice Where the money for a repayment came from. `Income` is anything that reached the loan wallet.
@@ -110,7 +112,9 @@ interface IShareLoans is IOfferBook {
     /// @notice The stablecoin refused to pay `lender`. This contract keeps `owedUsd6` for it in all.
     event PaymentDeferred(address indexed lender, uint256 amountUsd6, uint256 owedUsd6);
     event OwedPaid(address indexed lender, uint256 amountUsd6);
-    event Released(ClusterId indexed clusterId, address indexed borrower, address holder, uint256 shares);
+    event Released(ClusterId indexed clusterId, address indexed borrower, address receiver, uint256 shares);
+    /// @notice The loan is owed to `lender` from now on.
+    event Assigned(ClusterId indexed clusterId, address indexed borrower, address indexed lender);
     /// @notice Unless the loan is repaid before `noticeEndsAt`, an auction starts then at `priceUsd6PerShare`.
     event Called(
         ClusterId indexed clusterId, address indexed borrower, uint256 noticeEndsAt, uint256 priceUsd6PerShare
@@ -139,6 +143,8 @@ interface IShareLoans is IOfferBook {
     /// @notice `holder` is zero while it is completely frozen or blocked.
     error ShareLoans_NotTheHolder(address caller, address holder);
     error ShareLoans_NotTheLender(address caller, address lender);
+    /// @notice `lender` could never get the money out, or act.
+    error ShareLoans_InvalidLender(address lender);
     /// @notice `wallet` is not attested with the investor and the class of `holder`.
     error ShareLoans_WalletNotAttested(address wallet, address holder);
     /// @notice The loan is below the offer's smallest, or would not repay the loan before it.
@@ -156,7 +162,7 @@ interface IShareLoans is IOfferBook {
     error ShareLoans_AlreadyCalled(uint256 noticeEndsAt);
     error ShareLoans_NotCalled();
     error ShareLoans_TooEarly(uint256 lowerFromAt);
-    /// @notice Shares in the loan wallet are frozen, or the wallet is blocked.
+    /// @notice Shares in the loan wallet are frozen, or the wallet is blocked or locked up.
     error ShareLoans_CollateralFrozen(address wallet);
     /// @notice The auction's price cannot fall below `floorUsd6PerShare`.
     error ShareLoans_AtFloor(uint256 floorUsd6PerShare);
@@ -186,6 +192,9 @@ interface IShareLoans is IOfferBook {
         external
         returns (uint256 paidOutUsd6);
 
+    /// @notice Hand the loan over to another lender, as it stands. For the lender. Payments that were deferred stay its own.
+    function assign(ClusterId clusterId, address borrower, address lender) external;
+
     // ------------------------------------------------------------------ repayment
 
     /// @notice Claim the loan wallet's income and capital, and pay out its dollars. Anyone can call, also after the loan
@@ -193,8 +202,8 @@ interface IShareLoans is IOfferBook {
     /// @return amountUsd6 Paid to lender and holder together.
     function collect(ClusterId clusterId, address borrower) external returns (uint256 amountUsd6);
 
-    /// @notice Pay `maxUsd6` of the debt, or all of it if that is less. Anyone can call, at any time. A lender forgives
-    ///         debt by repaying it, since the money comes back.
+    /// @notice Pay `maxUsd6` of the debt, or all of it if that is less. Anyone can call, at any time. The debt grows every
+    ///         second, so pass more than `debtUsd6` to end the loan. If the lender calls, no money moves: it forgives debt.
     /// @return amountUsd6 What the caller paid.
     function repay(ClusterId clusterId, address borrower, uint256 maxUsd6)
         external
@@ -204,6 +213,10 @@ interface IShareLoans is IOfferBook {
     ///         nothing is owed after collecting. On a retired cluster's closed books the shares stay, and `collect` pays
     ///         the holder what they receive.
     function release(ClusterId clusterId, address borrower) external returns (uint256 shares);
+
+    /// @notice Like `release`, but send `shares` to anyone whom the holding rules allow. For the holder, who can sell this
+    ///         way without a valid attestation.
+    function releaseTo(ClusterId clusterId, address borrower, address receiver, uint256 shares) external;
 
     /// @notice Pay `lender` what the stablecoin refused before. Anyone can call.
     function payOwed(address lender) external returns (uint256 amountUsd6);
@@ -216,11 +229,15 @@ interface IShareLoans is IOfferBook {
     /// @notice End the notice or the auction. For the lender. A new call starts a new notice, and the price anew.
     function withdrawCall(ClusterId clusterId, address borrower) external;
 
-    /// @notice Take a fifth off the auction's price, rounded in the holder's favour, but not below debt / shares. Anyone
-    ///         can call, a day after the auction started or was last lowered.
+    /// @notice Take a fifth off the auction's price, rounded in the holder's favour, but not below the floor (see `saleOf`).
+    ///         Anyone can call, a day after the auction started or was last lowered.
     ///
-    ///         The price stands while nobody could buy or refinance: while shares in the loan wallet are frozen, the wallet
-    ///         is blocked, inflow is paused or the stablecoin does not work.
+    ///         The price stands while the loan wallet has frozen shares, is blocked or is locked up, while inflow is paused,
+    ///         and while the stablecoin does not work. It does fall while the cluster is Suspended or stale, or the holder
+    ///         is frozen: buyers can buy then, and anyone can repay.
+    ///
+    ///         While the least holding is higher than when the loan began, each price stands for 30 days longer. An issuer
+    ///         could otherwise shut out buyers and new lenders, and let a friend buy at the floor.
     function lower(ClusterId clusterId, address borrower) external returns (uint256 priceUsd6PerShare);
 
     /// @notice Offer collateral at a price before `untilAt`, at most 30 days ahead; a price of 0 withdraws it. For the
@@ -238,12 +255,11 @@ interface IShareLoans is IOfferBook {
 
     /// @notice The price of the collateral now, and how much of it can be bought. Both are 0 if none is for sale.
     ///
-    ///         With debt D on n unfrozen shares and a least holding of m, the price is the lower of those that apply:
-    ///         - once the notice is over, the auction's, but at least ⌈D / n⌉;
-    ///         - the holder's, but at least ⌈D / (n − m)⌉, so that a sale to a friend leaves the lender no worse off. If
-    ///           n ≤ m, at least ⌈D / n⌉.
+    ///         The price is the lower of the holder's and, once the notice is over, the auction's, but at least the floor.
+    ///         With debt D on n unfrozen shares, and the loan's `leastHolding` m, the floor is ⌈D / (n − m)⌉; if n ≤ m, it
+    ///         is ⌈D / n⌉. So no sale leaves debt on shares that cannot be sold.
     /// @return priceUsd6PerShare For a whole share.
-    /// @return shares min(n, ⌈D / price⌉ + m). The surplus of m lets a sale meet the holding rules.
+    /// @return shares ⌈D / price⌉ + m, or all n if fewer than m would remain. This lets a sale meet the holding rules.
     function saleOf(ClusterId clusterId, address borrower)
         external
         view

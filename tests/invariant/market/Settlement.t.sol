@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
+import {Base64} from "@openzeppelin/contracts/utils/Base64.sol";
+import {Strings} from "@openzeppelin/contracts/utils/Strings.sol";
 import {InflowPausable} from "../../../contracts/access/InflowPausable.sol";
 import {Epochs} from "../../../contracts/libraries/Epochs.sol";
 import {ILeases, Statement} from "../../../contracts/market/interfaces/ILeases.sol";
@@ -21,6 +23,41 @@ contract SettlementTest is MarketFixture {
     function setUp() external {
         _deploy();
         _rent(_post(_capacity()), 32, FIRST, FIRST + 720);
+    }
+
+    function test_end__72_hours_mostly_missing__costs_no_fee() external {
+        _warpTo(FIRST + 100);
+        _settle(1, FIRST, FIRST + 71, 71 * 16 * 3600 + 1);
+        require(leases.lease(1).endFeeBps == 1000, "waived too early");
+        vm.expectEmit(address(leases));
+        emit ILeases.FeeWaived(1, cluster);
+        _settle(1, FIRST + 71, FIRST + 72, 16 * 3600 + 1);
+        _settle(1, FIRST + 72, FIRST + 100, 0);
+        uint256 spent = _spent(MIRA);
+        _end(MIRA, 1);
+        require(spent - _spent(MIRA) == 619 * HOURLY, "a fee was taken");
+    }
+
+    function test_settle__outage_with_a_break__keeps_the_fee() external {
+        _warpTo(FIRST + 200);
+        _settle(1, FIRST, FIRST + 71, 71 * 32 * 3600);
+        _settle(1, FIRST + 71, FIRST + 72, 16 * 3600);
+        _settle(1, FIRST + 72, FIRST + 143, 71 * 32 * 3600);
+        require(leases.lease(1).endFeeBps == 1000, "waived");
+        _settle(1, FIRST + 143, FIRST + 144, 32 * 3600);
+        require(leases.lease(1).endFeeBps == 0, "not waived");
+    }
+
+    function test_tokenURI__ended_lease__has_its_new_last_hour() external {
+        _warpTo(FIRST + 9);
+        _end(MIRA, 1);
+        bytes memory json = bytes.concat(
+            '{"name":"GPU lease 1","attributes":[{"trait_type":"cluster","value":1},{"trait_type":"GPUs","value":32},',
+            '{"trait_type":"from","display_type":"date","value":1800003600},',
+            '{"trait_type":"until","display_type":"date","value":1800039600}]}'
+        );
+        string memory expected = string.concat("data:application/json;base64,", Base64.encode(json));
+        require(Strings.equal(leases.tokenURI(1), expected), "other metadata");
     }
 
     /// @dev Eight GPUs are down from 03:10 to 15:00.
