@@ -1,4 +1,4 @@
-"""ShareMarket and Leases on a cluster of 64 GPUs. Offers and statements are built from the
+"""The market's contracts on a cluster of 64 GPUs. Offers and statements are built from the
 interfaces' descriptions, without the package's own encoders."""
 
 from __future__ import annotations
@@ -62,6 +62,21 @@ class LeaseTerms(NamedTuple):
     min_hours: int = 1
     fee_bps: int = 1_000
     terms_hash: bytes = b"\x33" * 32
+    expires_at: int = EXPIRES_AT
+    salt: int = 0x12345678
+
+
+class CreditTerms(NamedTuple):
+    """The contract's LoanOffer."""
+
+    maker: str
+    taker: str
+    cluster_id: int
+    amount: int = 200_000 * USD
+    min_amount: int = 0
+    limit: int = 15 * USD
+    rate_bps: int = 1_100
+    notice_days: int = 7
     expires_at: int = EXPIRES_AT
     salt: int = 0x12345678
 
@@ -131,3 +146,20 @@ def open_markets(
     chain.pending_timestamp = START + 3_000
     system.waterfall.distribute(cluster_id, sender=issuer)
     return MarketContracts(scenario, market, leases, share, cluster_id)
+
+
+def open_share_loans(
+    markets: MarketContracts, holders: Sequence[AccountAPI], oracle: str | None = None
+) -> ContractInstance:
+    """ShareLoans, with an attested loan wallet and limited allowances for each holder. `oracle`
+    replaces the system's."""
+    scenario, system = markets.scenario, markets.scenario.system
+    core = system.registry, system.identity, oracle or system.oracle, system.waterfall
+    compiled = contract_build.contracts()["ShareLoans"]
+    loans = scenario.trustee.deploy(compiled, *core, system.capital, system.stablecoin)
+    for holder in holders:
+        investor_id = scenario.attestation(holder)["investorId"]
+        scenario.attest(loans.walletOf(markets.cluster_id, holder), investorId=investor_id)
+        for token in (system.stablecoin, markets.share):
+            token.approve(loans, 100 * CASH, sender=holder)
+    return loans

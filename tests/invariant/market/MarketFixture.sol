@@ -45,14 +45,17 @@ abstract contract MarketFixture {
     ClusterRegistry internal registry;
     MetricsOracle internal oracle;
     Waterfall internal waterfall;
+    CapitalProceeds internal capital;
     ShareExtension private extension;
     ShareMarket internal market;
     Leases internal leases;
 
     ClusterId internal cluster;
     ClusterShare internal share;
+    /// @dev By investor class, for clusters that are founded from now on.
+    uint16[3] internal lockedUntilDay;
     uint256 internal time;
-    uint32 private salt;
+    uint32 internal salt;
 
     function _deploy() internal {
         _warpTo(FIRST - 1);
@@ -62,9 +65,9 @@ abstract contract MarketFixture {
         registry = new ClusterRegistry(authority);
         oracle = new MetricsOracle(authority, registry);
         waterfall = new Waterfall(authority, registry, oracle, usd);
-        CapitalProceeds capital = new CapitalProceeds(registry, waterfall, usd);
+        capital = new CapitalProceeds(registry, waterfall, usd);
         extension = new ShareExtension(
-            authority, registry, identities, address(waterfall), usd, address(this), address(this), capital
+            authority, registry, identities, address(waterfall), usd, _enforcer(), address(this), capital
         );
         market = new ShareMarket(registry, usd);
         leases = new Leases(authority, registry, oracle, waterfall, usd);
@@ -74,7 +77,7 @@ abstract contract MarketFixture {
         _setReporters(1);
         for (uint256 i; i < 4; ++i) {
             address person = _person(i);
-            if (person != MIRA) _attest(person);
+            if (person != MIRA) _attest(person, person, 1);
             usd.mint(person, CASH);
             vm.prank(person);
             usd.approve(address(market), type(uint256).max);
@@ -84,6 +87,10 @@ abstract contract MarketFixture {
         _found(64);
     }
 
+    function _enforcer() internal virtual returns (address) {
+        return address(this);
+    }
+
     /// @dev A Live cluster without costs. The least holding is 100 shares.
     function _found(uint32 gpus) internal {
         cluster = _register(gpus);
@@ -91,7 +98,7 @@ abstract contract MarketFixture {
         share = new ClusterShare("Share", "SHARE", cluster, extension);
         registry.registerShare(cluster, address(share));
         HoldingLimits memory limits;
-        limits.minHolding = 100 * SHARE;
+        (limits.minHolding, limits.lockedUntilDay) = (100 * SHARE, lockedUntilDay);
         identities.scheduleLimits(address(share), limits);
         registry.openFunding(cluster);
         address[] memory holders = new address[](2);
@@ -120,12 +127,13 @@ abstract contract MarketFixture {
         oracle.setReporters(reporters);
     }
 
-    function _attest(address wallet) private {
+    /// @dev Attests `wallet` to the investor whose first wallet is `investor`.
+    function _attest(address wallet, address investor, uint8 class) internal {
         Attestation memory attestation = Attestation({
             wallet: wallet,
-            investorId: bytes16(uint128(uint160(wallet))),
+            investorId: bytes16(uint128(uint160(investor))),
             country: 276,
-            investorClass: 1,
+            investorClass: class,
             issuedAt: uint40(time),
             expiresAt: uint40(time + 3650 days)
         });
