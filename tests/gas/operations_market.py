@@ -1,10 +1,11 @@
-"""Gas of trades and leases. Income streams, every holding rule is on, and allowances are limited.
-Statements have three signatures of four reporters."""
+"""Gas of trades, leases and loans against shares. Income streams, every holding rule is on, and
+allowances are limited. Statements have three signatures of four reporters."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from ape import chain
 from ape.api import AccountAPI
 from eth_utils.crypto import keccak
 
@@ -14,15 +15,19 @@ from tests.support.market_contracts import (
     FIRST_EPOCH,
     GPUS,
     START,
+    CreditTerms,
     MarketContracts,
     ShareTerms,
+    open_share_loans,
 )
-from tests.support.scenario import EPOCH_SECONDS, SHARE, travel_to, travel_to_epoch
+from tests.support.revenue import REF
+from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, travel_to, travel_to_epoch
 
 LIMITS = {"take": 125_000, "settle_with_refund": 100_000, "lease_of_720_hours": 650_000}
 """What the operations may cost at most."""
 
 SIX_DAYS = 144
+DAY = 86_400
 
 
 def _used(function: Any, *arguments: Any, sender: AccountAPI) -> int:
@@ -76,3 +81,42 @@ def measure_leases(
         "settle_overdue": _used(leases.settleOverdue, 1, sender=operator),
         "end": _used(leases.end, 1, sender=earlier),
     }
+
+
+def measure_share_loans(
+    markets: MarketContracts, borrower: AccountAPI, lender: AccountAPI, buyer: AccountAPI
+) -> dict[str, int]:
+    """`borrow_first` deploys the loan wallet; `borrow` is a new loan after a release. `collect`,
+    `buy` and `release` each claim income. `buy` ends the loan, with a surplus and a new holder."""
+    scenario, loans = markets.scenario, open_share_loans(markets, (borrower, lender))
+    usd, waterfall = scenario.system.stablecoin, scenario.system.waterfall
+    scenario.attest(buyer)
+    scenario.give_usd(buyer, CASH)
+    for spender in (loans, waterfall):
+        usd.approve(spender, CASH, sender=buyer)
+    offer = tuple(CreditTerms(lender.address, ANYONE, markets.cluster_id))
+    loan, now = (markets.cluster_id, borrower), START + EPOCH_SECONDS
+    gas: dict[str, int] = {}
+
+    def send(name: str, function: Any, *arguments: Any, sender: AccountAPI, wait: int = 60) -> None:
+        nonlocal now
+        chain.pending_timestamp = now = now + wait
+        gas[name] = _used(function, *arguments, sender=sender)
+
+    first = offer, borrower, 600 * SHARE, 7_500 * USD
+    send("post_loan", loans.post, offer, sender=lender)
+    send("borrow_first", loans.borrow, *first, sender=borrower)
+    send("repay_all", loans.repay, *loan, CASH, sender=borrower)
+    send("release", loans.release, *loan, sender=borrower)
+    send("borrow", loans.borrow, *first, sender=borrower)
+    send("refinance", loans.borrow, offer, borrower, 100 * SHARE, 9_000 * USD, sender=borrower)
+    send("collect", loans.collect, *loan, sender=buyer)
+    send("repay", loans.repay, *loan, 1_000 * USD, sender=borrower)
+    send("set_price", loans.setPrice, *loan, 100 * USD, START + DAY, sender=borrower)
+    send("call_loan", loans.callLoan, *loan, sender=lender)
+    send("lower", loans.lower, *loan, sender=buyer, wait=8 * DAY)
+    waterfall.receiveIncome(markets.cluster_id, 1_000 * USD, 0, REF, sender=buyer)
+    chain.pending_timestamp = now + 600
+    waterfall.distribute(markets.cluster_id, sender=buyer)
+    send("buy", loans.buy, *loan, 600 * SHARE, 72 * USD, sender=buyer, wait=EPOCH_SECONDS)
+    return gas

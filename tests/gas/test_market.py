@@ -1,4 +1,4 @@
-"""The gas of trades and leases, in a ledger of their own. `make gas` updates it."""
+"""The gas of the market, in a ledger of its own. `make gas` updates it."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import json
 from pathlib import Path
 
 import pytest
+from ape import chain
 from ape.api import AccountAPI
 
-from tests.gas.operations_market import LIMITS, measure_leases, measure_trades
+from tests.gas.operations_market import LIMITS, measure_leases, measure_share_loans, measure_trades
 from tests.support.market_contracts import open_markets
 from tests.support.scenario import Scenario
 
@@ -25,8 +26,10 @@ def gas(
 ) -> dict[str, int]:
     """Each operation's gas, whole transactions."""
     markets = open_markets(scenario, oracle_admin, (holder, other_holder))
+    with chain.isolate():
+        loans = measure_share_loans(markets, holder, other_holder, newcomer)
     trades = measure_trades(markets, holder, other_holder, newcomer)
-    return trades | measure_leases(markets, holder, other_holder)
+    return loans | trades | measure_leases(markets, holder, other_holder)
 
 
 def test_ledger__every_market_operation__costs_what_is_written(
