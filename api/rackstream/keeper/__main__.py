@@ -71,6 +71,7 @@ def _serve(settings: KeeperSettings) -> int:
             least_coverage_bps=settings.least_coverage_bps,
             reporter_urls=settings.reporters,
             lease_hours=settings.lease_hours,
+            share_loan_hours=settings.share_loan_hours,
             max_fee_per_gas=settings.max_fee_per_gas,
             day_wei=settings.day_gwei * 10**9,
         )

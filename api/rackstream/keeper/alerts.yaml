@@ -46,6 +46,12 @@ groups:
         annotations:
           summary: A lease has not been settled for eight days, and loses refunds after fourteen
           runbook: api/rackstream/keeper/README.md#rackstreamleasenotsettled
+      - alert: RackstreamShareLoanCalled
+        expr: max by (cluster, borrower) (rackstream_keeper_share_loan_notice_ends_at_seconds) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: A loan against shares was called, and its shares are sold unless it is repaid
+          runbook: api/rackstream/keeper/README.md#rackstreamshareloancalled
       - alert: RackstreamKeeperBudgetUsedUp
         expr: >-
           rackstream_keeper_spent_day_wei >= rackstream_keeper_budget_day_wei

@@ -1,6 +1,6 @@
 """The keeper's work.
 
-1. Find what is due (`tasks`, `lease_tasks`).
+1. Find what is due (`tasks`, `lease_tasks`, `share_loan_tasks`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_seconds`.
    Whoever comes first does it, and the others find that it is no longer due.
 3. Send the transaction if the fees of the last 24 hours leave room for it, and keep it going until
@@ -33,6 +33,7 @@ from rackstream.keeper.finance_watch import FinanceWatch
 from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
+from rackstream.keeper.share_loan_tasks import ShareLoanTaskFinder
 from rackstream.keeper.tasks import Task, TaskFinder
 from rackstream.service.lifecycle import Lease, run_service
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
@@ -68,6 +69,7 @@ class KeeperConfig:
     least_coverage_bps: int
     reporter_urls: tuple[str, ...]
     lease_hours: int
+    share_loan_hours: int
     max_fee_per_gas: int
     day_wei: int
 
@@ -114,6 +116,14 @@ class Keeper:
                 every_hours=config.lease_hours,
                 least_usd6=config.least_usd6,
             )
+        self._share_loans = ShareLoanTaskFinder(
+            client,
+            deployment,
+            account=self.address,
+            metrics=self.metrics,
+            every_hours=config.share_loan_hours,
+            least_usd6=config.least_usd6,
+        )
         self._sender = Sender(
             account=LocalSigner(config.signer),
             client=client,
@@ -149,6 +159,9 @@ class Keeper:
                     "search": lambda: self._repeat(self._finder.search, "the search of events"),
                     "watch": lambda: self._repeat(self._watch.look, "the look at loans"),
                     "leases": lambda: self._repeat(self._look_at_leases, "the look at leases"),
+                    "share-loans": lambda: self._repeat(
+                        self._share_loans.look, "the look at share loans"
+                    ),
                     "nodes": self._check_nodes,
                     "balance": lambda: watch_balance(
                         self._balance, self._config.clock, self.metrics
@@ -181,7 +194,8 @@ class Keeper:
     @property
     def warnings(self) -> tuple[str, ...]:
         """What people have to look at. The keeper itself can work."""
-        return self._watch.warnings + (self._lease_tasks.warnings if self._lease_tasks else ())
+        of_leases = self._lease_tasks.warnings if self._lease_tasks else ()
+        return self._watch.warnings + of_leases + self._share_loans.warnings
 
     async def _start(self) -> None:
         deployment = self._config.deployment
@@ -224,6 +238,7 @@ class Keeper:
         due = [task async for task in self._finder.due()]
         if self._lease_tasks is not None:
             due += await self._lease_tasks.due()
+        due += await self._share_loans.due()
         now = asyncio.get_running_loop().time(), self._config.clock.now()
         self._due_since = {
             task.call.purpose: self._due_since.get(task.call.purpose, now) for task in due

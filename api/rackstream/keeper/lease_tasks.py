@@ -24,8 +24,9 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import ContractReverted, NoStatement
+from rackstream.errors import NoStatement
 from rackstream.keeper.metrics import Metrics
+from rackstream.keeper.planned_tasks import PlannedTasks
 from rackstream.keeper.tasks import REPORTERS_SECONDS, Task
 from rackstream.market.lease_book import LeaseBook
 from rackstream.market.lease_reader import LeaseReader
@@ -39,9 +40,6 @@ LATEST_HOURS: Final = 7 * 24
 """Hours of this age are settled, however small their rent: halfway to being overdue."""
 
 PARALLEL_LEASES: Final = 8
-
-_MAX_DUE: Final = 32
-"""Tasks that are simulated before each transaction. The others follow when these are done."""
 
 _MAX_WARNINGS: Final = 10
 
@@ -71,29 +69,15 @@ class LeaseTaskFinder:
         domain = leases_domain(deployment.chain_id, contract.address)
         self._collector = StatementCollector(http, reporter_urls, domain)
         self._knows_reporters = bool(reporter_urls)
-        self._account = account
         self._metrics = metrics
         self._every_hours = every_hours
         self._least_usd6 = least_usd6
-        self._planned: dict[str, Task] = {}
+        self._planned = PlannedTasks(client, account)
         self.warnings: tuple[str, ...] = ()
 
     async def due(self) -> list[Task]:
         """Planned tasks that the contract accepts now. Raises Unavailable or ChainError."""
-        due: list[Task] = []
-        for task in sorted(
-            self._planned.values(), key=lambda one: (one.can_wait, one.after_seconds)
-        ):
-            if len(due) == _MAX_DUE:
-                break
-            try:
-                await self._client.call(task.call.to, task.call.data, sender=self._account)
-            except ContractReverted as refusal:
-                _log.debug("not due", purpose=task.call.purpose, why=refusal.message)
-                self._planned.pop(task.call.purpose, None)
-            else:
-                due.append(task)
-        return due
+        return await self._planned.due()
 
     async def look(self) -> None:
         """Plan the tasks again. Raises Unavailable or ChainError."""
@@ -109,7 +93,7 @@ class LeaseTaskFinder:
             tasks += of_leases
             if all(task.can_wait for task in of_leases):
                 tasks += self._passing(book, cluster_id, is_last=not leases)
-        self._planned = {task.call.purpose: task for task in tasks}
+        self._planned.replace(tasks)
         known, self.warnings = self.warnings, tuple(sorted(warnings)[:_MAX_WARNINGS])
         for warning in self.warnings:
             if warning not in known:
@@ -148,8 +132,8 @@ class LeaseTaskFinder:
         self, lease: GpuLease, until: Epoch, reporters: Sequence[Address]
     ) -> Task:
         purpose = f"settle-lease/{lease.lease_id}/{lease.settled_until_epoch}"
-        if purpose in self._planned:
-            return self._planned[purpose]
+        if planned := self._planned.get(purpose):
+            return planned
         agreed = await self._collector.collect(lease, until, reporters)
         data = self._contract.encode_settle(agreed.statement, agreed.signatures)
         return self._task(purpose, data, lease.unsettled_before_usd6(until))

@@ -63,6 +63,12 @@ class Metrics:
             ["cluster"],
             registry=registry,
         )
+        self._called = Gauge(
+            "rackstream_keeper_share_loan_notice_ends_at_seconds",
+            "Unix second from which the shares of a called loan are sold.",
+            ["cluster", "borrower"],
+            registry=registry,
+        )
         self._spent = Gauge(
             "rackstream_keeper_spent_day_wei",
             "Fees paid for transactions of the last 24 hours, in wei.",
@@ -129,6 +135,12 @@ class Metrics:
     def unsettled(self, cluster_id: int, hours: int) -> None:
         """How long a cluster's leases have waited for a settlement."""
         self._unsettled.labels(str(cluster_id)).set(hours)
+
+    def called_loans(self, ends: Mapping[tuple[int, str], int]) -> None:
+        """The ends of the notices of called loans against shares, by cluster and borrower."""
+        self._called.clear()
+        for (cluster_id, borrower), ends_at in ends.items():
+            self._called.labels(str(cluster_id), borrower).set(ends_at)
 
     def budget(self, spent_wei: int, limit_wei: int) -> None:
         """Fees of the last 24 hours, and their limit."""

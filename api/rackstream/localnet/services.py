@@ -258,6 +258,7 @@ class ServiceProcesses:
                 "TURN_S": "0",
                 "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
                 "LEASE_HOURS": "1",
+                "SHARE_LOAN_HOURS": "1",
             },
         )
         # It takes any free port. It waits for chain and database itself.

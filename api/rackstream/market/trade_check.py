@@ -7,19 +7,16 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from typing import Final
 
 from rackstream.chain.contracts import ClusterShare, HolderDesk, IdentityRegistry, Stablecoin
 from rackstream.chain.deployments import Deployment
 from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.formatting import price
 from rackstream.market import trade_wording as words
+from rackstream.market.plans import NEXT_BLOCK, holding_bounds, nearest_passing
 from rackstream.market.share_offers import PostedShareOffer, covered_shares
 from rackstream.market.trade_wording import TradeRefused, share_count
 from rackstream.types import Address
-
-NEXT_BLOCK: Final = "pending"
-"""On a quiet chain the newest block can be old, and attestations and lock-ups end with time."""
 
 
 class TradeCheck:
@@ -81,24 +78,15 @@ class TradeCheck:
         return None
 
     async def _nearest(self, units: int) -> list[int]:
-        """The next smaller and the next larger quantity that would pass, if there are any.
-
-        Each rule allows one or two ranges, so these quantities are among the ends of the ranges.
-        """
-        terms, share = self._offer.terms, self._share.address
-        (least, most, *_), sellers, buyers, available, dollars = await asyncio.gather(
-            self._rules.read("limitsOf", share),
-            self._rules.read("investorHolding", share, self._seller),
-            self._rules.read("investorHolding", share, self._buyer),
+        terms = self._offer.terms
+        bounds, available, dollars = await asyncio.gather(
+            holding_bounds(self._rules, self._share.address, self._seller, self._buyer),
             self._share.read("availableBalanceOf", self._seller),
             self._coin.balance_of(self._buyer),
         )
-        lower_ends = {terms.min_shares, terms.shares_for(0) + 1, least - buyers}
-        upper_ends = {available, terms.shares_for(dollars), most - buyers, sellers - least}
-        ends = sorted(lower_ends | upper_ends | {sellers, self._covered})
-        passing = [one for one in ends if one > 0 and not await self._obstacle(one)]
-        smaller = [one for one in passing if one < units]
-        return smaller[-1:] + passing[len(smaller) :][:1]
+        bounds |= {terms.min_shares, terms.shares_for(0) + 1}
+        bounds |= {available, terms.shares_for(dollars), self._covered}
+        return await nearest_passing(units, bounds, self._obstacle)
 
 
 async def money_obstacle(coin: Stablecoin, *parties: Address) -> str | None:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, replace
-from typing import Final
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import (
@@ -20,15 +18,20 @@ from rackstream.chain.views import ClusterStatus
 from rackstream.errors import ContractReverted, NotFound, UnknownCluster
 from rackstream.formatting import price, shares
 from rackstream.market import trade_wording as words
-from rackstream.market.share_offers import ID_DIGITS, PostedShareOffer, ShareOfferReader, short_id
-from rackstream.market.trade_check import NEXT_BLOCK, TradeCheck, money_obstacle
+from rackstream.market.plans import (
+    DEFAULT_HOURS,
+    MAX_HOURS,
+    NEXT_BLOCK,
+    TradePlan,
+    TradeStep,
+    find_offer,
+    next_block_time,
+    require_ranges,
+)
+from rackstream.market.share_offers import PostedShareOffer, ShareOfferReader, short_id
+from rackstream.market.trade_check import TradeCheck, money_obstacle
 from rackstream.market.trade_wording import TradeRefused, share_count
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
-
-DEFAULT_HOURS: Final = 24
-MAX_HOURS: Final = 720
-
-_OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,31 +45,6 @@ class OfferDraft:
     hours: int = DEFAULT_HOURS
     min_shares: int = 0
     taker: Address | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class TradeStep:
-    """A transaction, and what it does in words."""
-
-    to: Address
-    data: bytes
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class TradePlan:
-    """A transaction, and the approval that must come first. `done_before` says that the account has
-    already done the same."""
-
-    action: TradeStep
-    approval: TradeStep | None = None
-    done_before: str | None = None
-
-
-async def next_block_time(client: ChainClient) -> int:
-    """The Unix second that a transaction would see. On a quiet chain the newest block is old."""
-    pending = await client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
-    return int(pending["timestamp"], 16) if pending else (await client.block()).time
 
 
 class TradePlanner:
@@ -202,13 +180,7 @@ class TradePlanner:
         return f"You have already traded {share_count(taken)} of this offer." if taken else None
 
     async def _find(self, text: str) -> PostedShareOffer:
-        digits = _OFFER_ID.fullmatch(text.strip().lower())
-        if digits is None:
-            raise TradeRefused(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
-        found = [one for one in await self._posted() if one.id.hex().startswith(digits[1])]
-        if len(found) != 1:
-            raise TradeRefused(f"{len(found) or 'No'} offers have the id {digits[0]}.", value=text)
-        return found[0]
+        return find_offer(text, await self._posted(), TradeRefused)
 
     async def _posted(self) -> list[PostedShareOffer]:
         return await self._offers.posted((await self._client.block()).number)
@@ -235,16 +207,10 @@ class TradePlanner:
 
 
 def _check_draft(draft: OfferDraft) -> None:
-    for name, value, least, most, in_words in (
+    require_ranges(
+        TradeRefused,
         ("number of shares", draft.shares, 1, UINT64_MAX, shares),
         ("price", draft.price_usd6, 1, UINT64_MAX, price),
         ("smallest trade", draft.min_shares, 0, draft.shares, shares),
         ("number of hours", draft.hours, 1, MAX_HOURS, str),
-    ):
-        if not least <= value <= most:
-            raise TradeRefused(
-                f"The {name} is {in_words(value)}. It must be {in_words(least)} to"
-                f" {in_words(most)}.",
-                value=value,
-                limit=[least, most],
-            )
+    )

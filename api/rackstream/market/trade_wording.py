@@ -82,7 +82,7 @@ def describe_revert(refusal: ContractReverted) -> str:
     return _REVERTS.get(refusal.name, f"The transaction {refusal.message}.")
 
 
-def describe_rule(why_not: str) -> str:
+def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
     """An answer of `HolderDesk.whyNot`, which speaks of transfers, in the words of a trade."""
-    text = why_not.replace("sender", "seller").replace("receiver", "buyer")
+    text = why_not.replace("sender", sender).replace("receiver", receiver)
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)

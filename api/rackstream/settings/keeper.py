@@ -69,6 +69,9 @@ class KeeperSettings(ServiceSettings):
     lease_hours: int = Field(24, ge=1, le=168)
     """A lease is settled when this many of its hours are final, or its last one is."""
 
+    share_loan_hours: int = Field(24, ge=1, le=720)
+    """Hours between two collections of the income that repays a loan against shares."""
+
     day_gwei: int = Field(10_000_000, ge=1, le=10**15)
     """Maximum gas cost within 24 hours, in gwei; 10,000,000 gwei are 0.01 ether."""
 

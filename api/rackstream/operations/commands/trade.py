@@ -13,7 +13,6 @@ from rackstream.operations.command_line import (
     account_option,
     chosen_action,
     command,
-    confirm,
     open_record,
     signer,
     yes_option,
@@ -50,10 +49,12 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
     is taken, and then move together. If a trade would be refused, the command names the reason and
     the nearest numbers of shares that would pass, and signs nothing.
     """
-    from rackstream.market.trade_planner import DEFAULT_HOURS, OfferDraft
+    from rackstream.market.plans import DEFAULT_HOURS
+    from rackstream.market.trade_planner import OfferDraft
     from rackstream.market.trade_wording import describe_outcome
     from rackstream.operations.console.investor_verbs import standard_output
     from rackstream.operations.console.trade_verbs import TradeVerbs
+    from rackstream.operations.trading.signing import confirm_plan
     from rackstream.operations.trading.trader import Trader
 
     action = chosen_action(_ACTIONS, given)
@@ -79,11 +80,7 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
                 given["taker"],
             )
         )
-    if plan.done_before and not given["again"]:
-        raise click.ClickException(f"{plan.done_before} Add --again to do it once more.")
-    for step in filter(None, (plan.action, plan.approval)):
-        click.echo(step.text)
-    confirm("Sign?", yes or action == "cancel")
+    confirm_plan(plan, again=given["again"], yes=yes or action == "cancel")
     event = trader.send(plan)
     click.echo(describe_outcome([event], trader.address))
     click.echo(f"Transaction 0x{event.log.tx_hash.hex()}")

@@ -28,6 +28,7 @@ from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.console import payment_trace, revenue_audit, statements, views
 from rackstream.operations.console.loan_verbs import LoanVerbs
 from rackstream.operations.console.offering_verbs import OfferingVerbs
+from rackstream.operations.console.share_loan_verbs import ShareLoanVerbs
 from rackstream.operations.console.share_verbs import ShareVerbs
 from rackstream.operations.console.tables import gpu_hours, money, money_in_line, numbers, table_of
 from rackstream.operations.console.trade_verbs import TradeVerbs
@@ -65,6 +66,7 @@ class InvestorConsole:
             OfferingVerbs(self._directory, self._output),
             LoanVerbs(self._directory, self._output),
             TradeVerbs(self._directory, self._output),
+            ShareLoanVerbs(self._directory, self._output),
         )
 
     def verbs(self) -> Mapping[str, Callable[..., None]]:

@@ -10,8 +10,8 @@ from rich.console import Console
 
 from rackstream.chain.client import ChainClient
 from rackstream.formatting import price, shares, utc
+from rackstream.market.plans import next_block_time
 from rackstream.market.share_offers import ShareOfferReader, of_cluster, short_id
-from rackstream.market.trade_planner import next_block_time
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.command_line import open_record
 from rackstream.operations.console.tables import numbers, table_of

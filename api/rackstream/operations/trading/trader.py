@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from ape import chain
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.domain.signing.codec import parse_digest
-from rackstream.errors import ChainUnavailable
-from rackstream.market.trade_planner import OfferDraft, TradePlan, TradePlanner, TradeStep
+from rackstream.market.plans import TradePlan
+from rackstream.market.trade_planner import OfferDraft, TradePlanner
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record
+from rackstream.operations.trading.signing import send_plan
 from rackstream.types import Address
 
 _Result = TypeVar("_Result")
@@ -38,24 +37,12 @@ class Trader:
 
     def send(self, plan: TradePlan) -> DecodedEvent:
         """Send a plan's transactions; returns the market's event."""
-        if plan.approval is not None:
-            self._send(plan.approval)
-        tx_hash = self._send(plan.action)
+        logs = send_plan(plan, self._account, self._deployment)
 
         async def event(planner: TradePlanner) -> DecodedEvent:
-            client = planner.market.client
-            receipt = await client.receipt(parse_digest(tx_hash, "transaction"))
-            if receipt is None:
-                raise ChainUnavailable(client.node.url, f"it no longer has transaction {tx_hash}")
-            return planner.market.decode_logs(receipt.logs)[0]
+            return planner.market.decode_logs(logs)[0]
 
         return self._ask(event)
-
-    def _send(self, step: TradeStep) -> str:
-        transaction = chain.provider.network.ecosystem.create_transaction(
-            sender=self.address, receiver=step.to, data=step.data
-        )
-        return str(self._account.call(transaction).txn_hash)
 
     def _ask(self, question: Callable[[TradePlanner], Awaitable[_Result]]) -> _Result:
         deployment = self._deployment

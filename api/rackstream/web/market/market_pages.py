@@ -11,9 +11,9 @@ from starlette.exceptions import HTTPException
 
 from rackstream.domain.signing.codec import parse_address
 from rackstream.formatting import add_up_in_cents
+from rackstream.market.plans import DEFAULT_HOURS, MAX_HOURS
 from rackstream.market.price_index import METHOD, gpu_prices
 from rackstream.market.share_offers import best_price, of_cluster
-from rackstream.market.trade_planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.web.figures import ClusterPage
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.pages import Site

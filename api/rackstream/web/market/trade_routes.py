@@ -11,7 +11,8 @@ from fastapi import APIRouter, Request, Response
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address, parse_digest
 from rackstream.errors import Malformed
-from rackstream.market.trade_planner import DEFAULT_HOURS, OfferDraft, TradePlan
+from rackstream.market.plans import DEFAULT_HOURS, TradePlan
+from rackstream.market.trade_planner import OfferDraft
 from rackstream.market.trade_wording import TradeRefused, describe_outcome, describe_revert
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.wallet_actions import NO_REASON, Outcome, PreparedTransaction, revert_of

@@ -1,0 +1,106 @@
+"""The typed wrapper of ShareLoans, as in `contracts.py`."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from rackstream.chain.contracts import ZERO_ADDRESS, At, Contract
+from rackstream.formatting import UNIT
+from rackstream.types import Address, ClusterId
+
+START_MULTIPLE: Final = 6
+"""An auction starts at this multiple of the lender's limit."""
+
+
+class LoanOffer(NamedTuple):
+    """IShareLoans.LoanOffer. `taker` is the zero address if any holder may borrow."""
+
+    maker: Address
+    taker: Address
+    cluster_id: ClusterId
+    amount_usd6: int
+    min_usd6: int
+    limit_usd6_per_share: int
+    rate_bps: int
+    notice_days: int
+    expires_at: int
+    salt: int
+
+    @property
+    def reserved_for(self) -> Address | None:
+        """The only account that may borrow; None for any holder."""
+        return None if self.taker == ZERO_ADDRESS else self.taker
+
+    @property
+    def start_usd6_per_share(self) -> int:
+        """The first price of an auction."""
+        return self.limit_usd6_per_share * START_MULTIPLE
+
+    def limit_down(self, shares: int, least_holding: int) -> int:
+        """The most that can be borrowed on this collateral."""
+        return max(shares - least_holding, 0) * self.limit_usd6_per_share // UNIT
+
+    def collateral_up(self, amount_usd6: int, least_holding: int) -> int:
+        """The fewest shares on which this amount can be borrowed."""
+        return -(-amount_usd6 * UNIT // self.limit_usd6_per_share) + least_holding
+
+
+class ShareLoanId(NamedTuple):
+    """A holder has at most one loan in a cluster at a time."""
+
+    cluster_id: ClusterId
+    borrower: Address
+
+
+class StoredShareLoan(NamedTuple):
+    """IShareLoans.ShareLoan. All fields are zero while nothing is owed."""
+
+    lender: Address
+    rate_bps: int
+    notice_days: int
+    notice_ends_at: int
+    principal_usd6: int
+    interest: int
+    counted_at: int
+    limit_usd6_per_share: int
+    least_holding: int
+    auction_usd6_per_share: int
+    lower_from_at: int
+    ask_usd6_per_share: int
+    ask_until: int
+    asker: Address
+
+
+class RepaymentSource(IntEnum):
+    """IShareLoans.RepaymentSource."""
+
+    INCOME = 0
+    PAYMENT = 1
+    SALE = 2
+    REFINANCING = 3
+
+
+class ShareLoans(Contract):
+    """contracts/market/interfaces/IShareLoans.sol."""
+
+    ABI = "ShareLoans"
+
+    async def loan_of(self, loan: ShareLoanId, *, block: At = "latest") -> StoredShareLoan:
+        return StoredShareLoan(*await self.read("loanOf", *loan, block=block))
+
+    async def debt_usd6(self, loan: ShareLoanId, *, block: At = "latest") -> int:
+        return int(await self.read("debtUsd6", *loan, block=block))
+
+    async def wallet_of(self, loan: ShareLoanId, *, block: At = "latest") -> Address:
+        return Address(await self.read("walletOf", *loan, block=block))
+
+    async def holder_of(self, loan: ShareLoanId, *, block: At = "latest") -> Address | None:
+        """The account that acts for the borrower; None while it is frozen or blocked."""
+        holder = await self.read("holderOf", *loan, block=block)
+        return None if holder == ZERO_ADDRESS else Address(holder)
+
+    async def sale_of(self, loan: ShareLoanId, *, block: At = "latest") -> tuple[int, int]:
+        """The collateral's price a share, and the shares that can be bought; zeros if none."""
+        price_usd6, shares = await self.read_all("saleOf", *loan, block=block)
+        return price_usd6, shares

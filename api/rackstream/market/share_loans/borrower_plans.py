@@ -1,0 +1,207 @@
+"""A borrower's transactions. Anybody can repay, collect and release."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.share_loans import RepaymentSource, ShareLoanId
+from rackstream.formatting import SECONDS_A_DAY, price, shares, utc
+from rackstream.market.plans import (
+    DEFAULT_HOURS,
+    MAX_HOURS,
+    NEXT_BLOCK,
+    TradePlan,
+    TradeStep,
+    find_offer,
+    require_ranges,
+)
+from rackstream.market.share_loans import loan_wording as words
+from rackstream.market.share_loans.loan_book import PostedLoanOffer
+from rackstream.market.share_loans.loan_desk import ShareLoanDesk
+from rackstream.market.share_loans.loan_positions import LoanPosition
+from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+from rackstream.market.share_offers import ShareOfferReader
+from rackstream.market.trade_wording import describe_rule, share_count
+from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
+
+_YEAR_BPS_DAYS: Final = 10_000 * 365
+_TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalance")
+
+
+async def plan_borrowing(
+    desk: ShareLoanDesk, offer_id: str, amount_usd6: int, units: int | None = None
+) -> TradePlan:
+    """Borrow, and add `units` to the loan wallet; if None, the fewest that are needed."""
+    require_ranges(
+        ShareLoanRefused,
+        ("amount", amount_usd6, 1, UINT64_MAX, price),
+        ("number of shares", units or 0, 0, UINT64_MAX, shares),
+    )
+    offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
+    loan = await desk.loan_id(offer.terms.cluster_id)
+    earlier = desk.book.loans.get(loan)
+    done_before = None
+    if earlier and earlier.offer.id == offer.id:
+        done_before = f"You have already borrowed {price(earlier.borrowed_usd6)} from this offer."
+    try:
+        plan = await _plan_borrowing(desk, offer, loan, amount_usd6, units)
+    except ShareLoanRefused as refusal:
+        # Somebody who repeats an interrupted command must not conclude that it failed.
+        text = f"{refusal.message} {done_before or ''}".strip()
+        raise ShareLoanRefused(text, value=amount_usd6, limit=refusal.limit) from None
+    return TradePlan(plan.action, plan.approval, done_before)
+
+
+async def _plan_borrowing(
+    desk: ShareLoanDesk,
+    offer: PostedLoanOffer,
+    loan: ShareLoanId,
+    amount_usd6: int,
+    units: int | None,
+) -> TradePlan:
+    terms = offer.terms
+    # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
+    probe = terms, loan.borrower, UINT64_MAX, amount_usd6
+    await desk.simulate("borrow", *probe, until=_TOO_MANY_SHARES)
+    debt = await desk.contract.debt_usd6(loan, block=NEXT_BLOCK)
+    if amount_usd6 < debt:
+        raise ShareLoanRefused(
+            f"A new loan must repay your present one, of which {price(debt)} are owed.", limit=debt
+        )
+    await desk.require_payable(terms.maker, desk.account)
+    if amount_usd6 > (funds := await desk.reader.funds_of(terms.maker, NEXT_BLOCK)):
+        raise ShareLoanRefused(f"The lender’s wallet covers {price(funds)} now.", limit=funds)
+    share = await desk.share_of(loan.cluster_id)
+    units = await _shares_to_add(desk, offer, loan, share, amount_usd6, units)
+    approval = None
+    if await share.read("allowance", desk.account, desk.contract.address) < units:
+        data = share.encode("approve", desk.contract.address, units)
+        text = f"First allow the loan contract to move {share_count(units)}."
+        approval = TradeStep(share.address, data, text)
+    text = words.describe_borrowing(terms, amount_usd6, units, debt)
+    trades = ShareOfferReader(desk.contract.client, desk.deployment)
+    for trade in await trades.trades(loan.cluster_id, desk.moment.block, 1):
+        if trade.price_usd6 > terms.start_usd6_per_share:
+            text += f" Take care: that start is below the last trade, at {price(trade.price_usd6)}."
+    arguments = terms, loan.borrower, units, amount_usd6
+    return await desk.plan(text, "borrow", *arguments, approval=approval)
+
+
+async def _shares_to_add(
+    desk: ShareLoanDesk,
+    offer: PostedLoanOffer,
+    loan: ShareLoanId,
+    share: ClusterShare,
+    amount_usd6: int,
+    units: int | None,
+) -> int:
+    terms, wallet = offer.terms, await desk.contract.wallet_of(loan)
+    least, *_ = await desk.identity.read("limitsOf", share.address)
+    held = await share.read("availableBalanceOf", wallet)
+    available = await share.read("availableBalanceOf", desk.account)
+    needed = max(terms.collateral_up(amount_usd6, least) - held, 0)
+    given = min(needed, available) if units is None else units
+    if given < needed:
+        most = terms.limit_down(held + given, least)
+        uncounted = f", of which the least holding of {shares(least)} does not count"
+        raise ShareLoanRefused(
+            f"A loan of {price(amount_usd6)} needs {share_count(held + needed)}"
+            f"{uncounted if least else ''}. With {share_count(held + given)} you can borrow"
+            f" {price(most)}.",
+            limit=most,
+        )
+    if not await desk.identity.can_receive(wallet, block=NEXT_BLOCK):
+        raise ShareLoanRefused(words.not_attested(wallet))
+    if rule := await desk.why_not(loan.cluster_id, desk.account, wallet, given):
+        raise ShareLoanRefused(describe_rule(rule, "borrower", "loan wallet"))
+    return int(given)
+
+
+async def plan_repayment(
+    desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
+) -> TradePlan:
+    """Repay `amount_usd6`; if None, or if less is owed, all."""
+    position = await desk.position(loan)
+    debt, stored = position.debt_usd6, position.stored
+    if not debt:
+        raise ShareLoanRefused(words.NO_DEBT, value=loan.borrower)
+    if amount_usd6 is None or amount_usd6 >= debt:
+        # The contract takes only what is owed. A day's interest lets the transaction wait.
+        due, most = debt, debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
+        text = f"You repay the whole loan: {price(debt)}, and the interest until it is confirmed."
+    else:
+        require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
+        due = most = amount_usd6
+        text = f"You repay {price(due)} of the {price(debt)} that are owed."
+    done_before = _repaid_before(position, most, desk.moment.time)
+    if desk.account == stored.lender:
+        text = f"You forgive {price(due)} of the {price(debt)} that are owed to you."
+        return await desk.plan(text, "repay", *loan, most, done_before=done_before)
+    await desk.require_payable(desk.account)
+    if due > (held := await desk.coin.balance_of(desk.account)):
+        hint = f" Collecting would repay {price(min(position.uncollected_usd6, debt))}."
+        raise ShareLoanRefused(
+            f"The repayment is {price(due)}, and you have {price(held)}."
+            f"{hint if position.uncollected_usd6 else ''}",
+            value=due,
+            limit=held,
+        )
+    approval = await desk.dollar_approval(most)
+    return await desk.plan(text, "repay", *loan, most, approval=approval, done_before=done_before)
+
+
+def _repaid_before(position: LoanPosition, amount_usd6: int, now: int) -> str | None:
+    for entry in reversed(position.history.entries):
+        fields = entry.event.fields
+        if now - entry.time > SECONDS_A_DAY or entry.event.name == "Borrowed":
+            break
+        is_payment = fields.get("source") == RepaymentSource.PAYMENT
+        if is_payment and fields["interestUsd6"] + fields["principalUsd6"] == amount_usd6:
+            return f"{price(amount_usd6)} were already repaid at {utc(entry.time)}."
+    return None
+
+
+async def plan_collection(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+    text = "The loan wallet’s income pays interest, then principal, then the borrower."
+    return await desk.plan(text, "collect", *loan)
+
+
+async def plan_release(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+    text = "The shares in the loan wallet go back to the borrower, with what they have earned."
+    return await desk.plan(text, "release", *loan)
+
+
+async def plan_release_to(
+    desk: ShareLoanDesk, loan: ShareLoanId, receiver: Address, units: int | None = None
+) -> TradePlan:
+    """Send `units` of a repaid loan's shares to somebody else; if None, all."""
+    position = await desk.position(loan)
+    held = position.shares - position.frozen_shares
+    units = held if units is None else units
+    require_ranges(ShareLoanRefused, ("number of shares", units, 1, max(held, 1), shares))
+    if rule := await desk.why_not(loan.cluster_id, position.history.wallet, receiver, units):
+        raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
+    text = f"You send {share_count(units)} from your loan wallet to {receiver}, without payment."
+    return await desk.plan(text, "releaseTo", *loan, receiver, units)
+
+
+async def plan_price(
+    desk: ShareLoanDesk, loan: ShareLoanId, price_usd6: int, hours: int = DEFAULT_HOURS
+) -> TradePlan:
+    """Offer collateral for sale; a price of 0 withdraws it."""
+    require_ranges(
+        ShareLoanRefused,
+        ("price", price_usd6, 0, UINT64_MAX, price),
+        ("number of hours", hours, 1, MAX_HOURS, str),
+    )
+    position, until = await desk.position(loan), desk.moment.time + hours * EPOCH_SECONDS
+    text = "You withdraw your price."
+    if price_usd6:
+        least = position.stored.least_holding
+        text = f"You offer the loan’s shares at {price(price_usd6)} each until {utc(until)}."
+        text += " Buyers can take as many as repay the loan"
+        text += f", and {share_count(least)} more. If fewer would remain, all." if least else "."
+        if price_usd6 < position.floor_usd6:
+            text += f" To protect the lender, they pay at least {price(position.floor_usd6)} now."
+    return await desk.plan(text, "setPrice", *loan, price_usd6, until)

@@ -1,0 +1,83 @@
+"""The transactions of an auction: lowering its price, and buying collateral."""
+
+from __future__ import annotations
+
+from rackstream.chain.share_loans import ShareLoanId
+from rackstream.formatting import SECONDS_A_DAY, UNIT, price, shares, utc
+from rackstream.market.plans import TradePlan, holding_bounds, nearest_passing, require_ranges
+from rackstream.market.share_loans import loan_wording as words
+from rackstream.market.share_loans.loan_desk import ShareLoanDesk
+from rackstream.market.share_loans.loan_positions import LoanPosition
+from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+from rackstream.market.trade_wording import describe_rule, share_count
+from rackstream.types import UINT64_MAX, Address
+
+
+async def plan_lowering(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+    return await desk.plan("The auction’s price falls by up to a fifth.", "lower", *loan)
+
+
+async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> TradePlan:
+    """Buy collateral at its present price. A refusal names the nearest quantities that pass."""
+    require_ranges(ShareLoanRefused, ("number of shares", units, 1, UINT64_MAX, shares))
+    position = await desk.position(loan)
+    done_before = _bought_before(position, desk.account, desk.moment.time)
+    if reason := _not_for_sale(position):
+        raise ShareLoanRefused(f"{reason} {done_before or ''}".strip(), value=units)
+    await desk.require_payable(desk.account)
+    wallet, most_price = position.history.wallet, _most_price(position)
+    held = await desk.coin.balance_of(desk.account)
+
+    async def obstacle(quantity: int) -> str | None:
+        if quantity > position.shares_for_sale:
+            return f"At most {share_count(position.shares_for_sale)} can be bought."
+        if rule := await desk.why_not(loan.cluster_id, wallet, desk.account, quantity):
+            return describe_rule(rule, "borrower")
+        if (cost := _cost_up(quantity, most_price)) > held:
+            return f"The shares cost {price(cost)}, and you have {price(held)}."
+        return None
+
+    if reason := await obstacle(units):
+        share = await desk.share_of(loan.cluster_id)
+        bounds = await holding_bounds(desk.identity, share.address, wallet, desk.account)
+        bounds |= {position.shares_for_sale, held * UNIT // most_price}
+        nearest = await nearest_passing(units, bounds, obstacle)
+        others = " or ".join(map(share_count, nearest)) or "No other number of shares"
+        text = f"{reason} {others} would pass. {done_before or ''}".strip()
+        raise ShareLoanRefused(text, value=units, limit=nearest)
+    total = _cost_up(units, most_price)
+    text = (
+        f"You buy {share_count(units)} of cluster {loan.cluster_id} for at most {price(most_price)}"
+        f" each, {price(total)} in all. You get fewer if the debt needs fewer by then."
+    )
+    approval = await desk.dollar_approval(total)
+    return await desk.plan(
+        text, "buy", *loan, units, most_price, approval=approval, done_before=done_before
+    )
+
+
+def _not_for_sale(position: LoanPosition) -> str | None:
+    if not position.shares_for_sale:
+        return f"{words.NOT_FOR_SALE} {words.describe_phase(position)}"
+    if position.uncollected_usd6 >= position.debt_usd6:
+        return f"{words.NOT_FOR_SALE} Their income already covers the debt."
+    return None
+
+
+def _most_price(position: LoanPosition) -> int:
+    """The floor rises with the interest, so it gets a margin of 0.1 %."""
+    return max(position.price_usd6, position.floor_usd6 * 1_001 // 1_000 + 1)
+
+
+def _cost_up(units: int, price_usd6: int) -> int:
+    return -(-units * price_usd6 // UNIT)
+
+
+def _bought_before(position: LoanPosition, buyer: Address, now: int) -> str | None:
+    for entry in reversed(position.history.entries):
+        if now - entry.time > SECONDS_A_DAY:
+            break
+        if entry.event.fields.get("buyer") == buyer:
+            bought = share_count(entry.event.fields["shares"])
+            return f"You already bought {bought} of this loan at {utc(entry.time)}."
+    return None

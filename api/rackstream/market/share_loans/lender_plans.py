@@ -1,0 +1,129 @@
+"""A lender's transactions: offers, calls and assignments."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.share_loans import START_MULTIPLE, LoanOffer, ShareLoanId
+from rackstream.formatting import SECONDS_A_DAY, price, utc
+from rackstream.market.plans import (
+    DEFAULT_HOURS,
+    MAX_HOURS,
+    TradePlan,
+    find_offer,
+    require_ranges,
+)
+from rackstream.market.share_loans import loan_wording as words
+from rackstream.market.share_loans.loan_desk import ShareLoanDesk
+from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+from rackstream.market.share_offers import short_id
+from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
+
+
+@dataclass(frozen=True, slots=True)
+class LoanOfferDraft:
+    """An offer as its maker asks for it."""
+
+    cluster_id: int
+    amount_usd6: int
+    limit_usd6_per_share: int
+    rate_bps: int
+    notice_days: int
+    hours: int = DEFAULT_HOURS
+    min_usd6: int = 0
+    taker: Address | None = None
+
+
+async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> TradePlan:
+    """Post an offer that the lender's wallet covers now."""
+    require_ranges(
+        ShareLoanRefused,
+        ("amount", draft.amount_usd6, 1, UINT64_MAX, price),
+        ("limit a share", draft.limit_usd6_per_share, 1, UINT64_MAX // START_MULTIPLE, price),
+        ("rate", draft.rate_bps, 0, 10_000, words.rate),
+        ("notice in days", draft.notice_days, 7, 90, str),
+        ("smallest loan", draft.min_usd6, 0, draft.amount_usd6, price),
+        ("number of hours", draft.hours, 1, MAX_HOURS, str),
+    )
+    await desk.share_of(draft.cluster_id)
+    now = desk.moment.time
+    offer = LoanOffer(
+        desk.account,
+        draft.taker or ZERO_ADDRESS,
+        ClusterId(draft.cluster_id),
+        draft.amount_usd6,
+        draft.min_usd6,
+        draft.limit_usd6_per_share,
+        draft.rate_bps,
+        draft.notice_days,
+        now + draft.hours * EPOCH_SECONDS,
+        len(desk.book.offers) & UINT32_MAX,
+    )
+    await desk.simulate("post", offer)
+    await desk.require_payable(desk.account)
+    if offer.amount_usd6 > (held := await desk.coin.balance_of(desk.account)):
+        raise ShareLoanRefused(
+            f"The offer needs {price(offer.amount_usd6)}, and you have {price(held)}.",
+            value=offer.amount_usd6,
+            limit=held,
+        )
+    same = (
+        f"You have already posted this as offer {short_id(one.id)}."
+        for one in desk.book.offers.values()
+        if not one.is_cancelled
+        and now < one.terms.expires_at
+        and one.terms._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
+    )
+    return await desk.plan(
+        words.describe_offer(offer),
+        "post",
+        offer,
+        approval=await desk.dollar_approval(offer.amount_usd6),
+        done_before=next(same, None),
+    )
+
+
+async def plan_cancel(desk: ShareLoanDesk, offer_id: str) -> TradePlan:
+    """Withdraw what is left of an offer."""
+    offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
+    text = f"You cancel offer {short_id(offer.id)}, which has {price(offer.left_usd6)} left."
+    return await desk.plan(text, "cancel", offer.terms)
+
+
+async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+    """Give notice."""
+    position = await desk.position(loan)
+    terms, now = position.history.offer.terms, desk.moment.time
+    text = (
+        f"You call the loan, of which {price(position.debt_usd6)} are owed. Unless it is repaid, an"
+        f" auction starts at {utc(now + terms.notice_days * SECONDS_A_DAY)}, at"
+        f" {price(terms.start_usd6_per_share)} a share."
+    )
+    for offer in desk.book.open_offers(now):
+        is_own = (offer.terms.maker, offer.terms.cluster_id) == (desk.account, loan.cluster_id)
+        if is_own and offer.terms.reserved_for in (None, position.holder):
+            text += (
+                f" Cancel your offer {short_id(offer.id)} too: the borrower could repay you out of"
+                " it, which ends the call."
+            )
+    return await desk.plan(text, "callLoan", *loan)
+
+
+async def plan_call_withdrawal(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+    text = "You withdraw the call. A new call would start a new notice."
+    return await desk.plan(text, "withdrawCall", *loan)
+
+
+async def plan_assignment(desk: ShareLoanDesk, loan: ShareLoanId, lender: Address) -> TradePlan:
+    """Hand a loan over to another lender."""
+    debt = price((await desk.position(loan)).debt_usd6)
+    text = f"You give the loan, of which {debt} are owed, to {lender}. This cannot be undone."
+    return await desk.plan(text, "assign", *loan, lender)
+
+
+async def plan_owed_payment(desk: ShareLoanDesk, lender: Address) -> TradePlan:
+    """Pay what the stablecoin refused before."""
+    await desk.require_payable(lender)
+    owed = price(desk.book.owed_usd6.get(lender, 0))
+    return await desk.plan(f"{lender} is paid the {owed} that were kept for it.", "payOwed", lender)

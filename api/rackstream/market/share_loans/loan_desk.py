@@ -1,0 +1,150 @@
+"""What all planners of loans need: the contracts, one moment of the chain, and simulation."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import (
+    ClusterRegistry,
+    ClusterShare,
+    HolderDesk,
+    IdentityRegistry,
+    Stablecoin,
+)
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.share_loans import ShareLoanId, ShareLoans
+from rackstream.errors import ContractReverted, NotFound, UnknownCluster
+from rackstream.formatting import price
+from rackstream.market.plans import NEXT_BLOCK, TradePlan, TradeStep
+from rackstream.market.share_loans import loan_wording as words
+from rackstream.market.share_loans.loan_book import ShareLoanBook
+from rackstream.market.share_loans.loan_positions import (
+    ChainMoment,
+    LoanPosition,
+    ShareLoanReader,
+)
+from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+from rackstream.market.trade_check import money_obstacle
+from rackstream.market.trade_wording import BLOCKED
+from rackstream.types import Address, ClusterId
+
+
+@dataclass(frozen=True)
+class ShareLoanDesk:
+    """ShareLoans as the next transaction of `account` would find it. It sends nothing.
+
+    Its methods, and the planners that take it, raise ShareLoanRefused.
+    """
+
+    account: Address
+    deployment: Deployment
+    contract: ShareLoans
+    reader: ShareLoanReader
+    moment: ChainMoment
+    book: ShareLoanBook
+
+    @classmethod
+    async def open(
+        cls,
+        client: ChainClient,
+        deployment: Deployment,
+        account: Address,
+        reader: ShareLoanReader | None = None,
+    ) -> ShareLoanDesk:
+        """Raises NotFound if the deployment has no ShareLoans."""
+        reader = reader or ShareLoanReader(client, deployment)
+        if reader.contract is None:
+            raise NotFound(
+                f"Chain {deployment.chain_id} has no loans against shares."
+                " `rackstream run deploy` adds them."
+            )
+        moment = await ChainMoment.next(client)
+        book = await reader.book(moment.block)
+        return cls(account, deployment, reader.contract, reader, moment, book)
+
+    @property
+    def coin(self) -> Stablecoin:
+        return Stablecoin(self.contract.client, self.deployment.stablecoin_address())
+
+    @property
+    def identity(self) -> IdentityRegistry:
+        address = self.deployment.address_of("IdentityRegistry")
+        return IdentityRegistry(self.contract.client, address)
+
+    async def share_of(self, cluster_id: int) -> ClusterShare:
+        """Raises UnknownCluster."""
+        client = self.contract.client
+        registry = ClusterRegistry(client, self.deployment.address_of("ClusterRegistry"))
+        if not 1 <= cluster_id <= await registry.cluster_count():
+            raise UnknownCluster(cluster_id)
+        share = (await registry.cluster(cluster_id)).share
+        if share is None:
+            raise ShareLoanRefused("The cluster has no shares yet.", value=cluster_id)
+        return ClusterShare(client, share)
+
+    async def loan_id(self, cluster_id: int, borrower: Address | None = None) -> ShareLoanId:
+        """Without `borrower`: the account's loan, or the open one of a wallet that it replaced."""
+        await self.share_of(cluster_id)
+        own = ShareLoanId(ClusterId(cluster_id), borrower or self.account)
+        if borrower is None and own not in self.book.loans:
+            for loan in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK):
+                is_candidate = loan.id.cluster_id == cluster_id and not loan.is_released
+                if is_candidate and await self.contract.holder_of(loan.id) == self.account:
+                    return loan.id
+        return own
+
+    async def position(self, loan: ShareLoanId) -> LoanPosition:
+        if loan not in self.book.loans:
+            raise ShareLoanRefused(
+                f"{loan.borrower} has no loan in cluster {loan.cluster_id}.", value=loan.borrower
+            )
+        return await self.reader.position(self.book.loans[loan], self.moment)
+
+    async def why_not(self, cluster_id: int, sender: Address, to: Address, units: int) -> str:
+        """As `HolderDesk.whyNot`."""
+        desk = HolderDesk(self.contract.client, self.deployment.address_of("HolderDesk"))
+        return str(await desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK))
+
+    async def require_payable(self, *parties: Address) -> None:
+        if reason := await money_obstacle(self.coin, *parties):
+            raise ShareLoanRefused(words.BLOCKED if reason == BLOCKED else reason)
+
+    async def dollar_approval(self, amount_usd6: int) -> TradeStep | None:
+        """An account has one allowance for all its loans. It must also cover the open offers."""
+        offers = self.book.open_offers(self.moment.time)
+        offered = sum(one.left_usd6 for one in offers if one.terms.maker == self.account)
+        coin, spender, total = self.coin, self.contract.address, offered + amount_usd6
+        if await coin.allowance(self.account, spender) >= total:
+            return None
+        text = f"First allow the loan contract to move {price(total)}"
+        text += f", including {price(offered)} for your open offers." if offered else "."
+        return TradeStep(coin.address, coin.encode("approve", spender, total), text)
+
+    async def plan(
+        self,
+        text: str,
+        function: str,
+        *arguments: object,
+        approval: TradeStep | None = None,
+        done_before: str | None = None,
+    ) -> TradePlan:
+        """The plan of a call. Until its approval is mined, the call is not simulated."""
+        if approval is None:
+            await self.simulate(function, *arguments)
+        action = TradeStep(self.contract.address, self.contract.encode(function, *arguments), text)
+        return TradePlan(action, approval, done_before)
+
+    async def simulate(
+        self, function: str, *arguments: object, until: tuple[str, ...] = ()
+    ) -> None:
+        """Passes if the call does, or if it gets as far as one of the errors `until`."""
+        contract = self.contract
+        data = contract.encode(function, *arguments)
+        try:
+            await contract.client.call(
+                contract.address, data, sender=self.account, block=NEXT_BLOCK
+            )
+        except ContractReverted as refusal:
+            if refusal.name not in until:
+                raise ShareLoanRefused(words.describe_revert(refusal), value=self.account) from None

@@ -1,0 +1,203 @@
+"""Reads offers of loans, and the state of each loan at one moment."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import (
+    At,
+    CapitalProceeds,
+    ClusterRegistry,
+    ClusterShare,
+    IdentityRegistry,
+    Stablecoin,
+)
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.share_loans import ShareLoans, StoredShareLoan
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.concurrency import map_concurrently
+from rackstream.financing.followed_events import FollowedEvents
+from rackstream.formatting import UNIT
+from rackstream.market.plans import NEXT_BLOCK, next_block_time
+from rackstream.market.share_loans.loan_book import (
+    LENDER_EVENTS,
+    LOAN_EVENTS,
+    OFFER_EVENTS,
+    LoanHistory,
+    PostedLoanOffer,
+    ShareLoanBook,
+)
+from rackstream.types import Address
+
+_PARALLEL: Final = 8
+
+
+class ChainMoment(NamedTuple):
+    """Events are read until `block`, and the state `at` the Unix second `time`."""
+
+    block: int
+    time: int
+    at: At
+
+    @classmethod
+    def of(cls, block: Block) -> ChainMoment:
+        return cls(block.number, block.time, block.number)
+
+    @classmethod
+    async def next(cls, client: ChainClient) -> ChainMoment:
+        """What a transaction would see now."""
+        return cls((await client.block()).number, await next_block_time(client), NEXT_BLOCK)
+
+
+class LoanPhase(StrEnum):
+    """RETIRED: the cluster is retired with debt left, which only its proceeds can repay."""
+
+    RUNNING = "running"
+    CALLED = "called"
+    AUCTION = "auction"
+    RETIRED = "retired"
+    REPAID = "repaid"
+
+
+@dataclass(frozen=True, slots=True)
+class FundedLoanOffer:
+    """An open offer. Its maker's balance and approval cover `covered_usd6` of what is left."""
+
+    offer: PostedLoanOffer
+    covered_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class LoanPosition:
+    """A borrower's newest loan in a cluster.
+
+    Attributes:
+        holder: The borrower or its replacement; None while that is frozen or blocked.
+        shares: In the loan wallet; `frozen_shares` of them cannot move.
+        uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
+        price_usd6: What a share costs now, of which `shares_for_sale` can be bought; 0 if none can.
+    """
+
+    history: LoanHistory
+    stored: StoredShareLoan
+    phase: LoanPhase
+    holder: Address | None
+    debt_usd6: int
+    shares: int
+    frozen_shares: int
+    uncollected_usd6: int
+    price_usd6: int
+    shares_for_sale: int
+
+    @property
+    def floor_usd6(self) -> int:
+        """The lowest price at which a share can be sold now; 0 without shares that could move."""
+        held, least = self.shares - self.frozen_shares, self.stored.least_holding
+        counted = held - least if held > least else held
+        return -(-self.debt_usd6 * UNIT // counted) if counted else 0
+
+
+class ShareLoanReader:
+    """Reads a deployment's ShareLoans. Without one, `contract` is None and there are no loans.
+
+    All readings raise Unavailable or ChainError.
+    """
+
+    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+        self._client = client
+        self._deployment = deployment
+        self.contract: ShareLoans | None = None
+        self._events: FollowedEvents | None = None
+        if record := deployment.find(ShareLoans.ABI):
+            self.contract = ShareLoans(client, record.address)
+            names = OFFER_EVENTS + LENDER_EVENTS + LOAN_EVENTS
+            self._events = FollowedEvents(self.contract, names, record.block)
+
+    async def book(self, block: int) -> ShareLoanBook:
+        book = ShareLoanBook()
+        if self._events is not None:
+            for event in await self._events.until(block):
+                book.apply(event, await self._events.time_of(event))
+        return book
+
+    async def offers(self, book: ShareLoanBook, moment: ChainMoment) -> list[FundedLoanOffer]:
+        """The open offers by cluster, the lowest rate first. Uncovered offers come last."""
+        offers = list(book.open_offers(moment.time))
+        makers = {one.terms.maker for one in offers}
+        found = await map_concurrently(lambda one: self.funds_of(one, moment.at), makers, _PARALLEL)
+        funds = dict(zip(makers, found, strict=True))
+        funded = []
+        for one in offers:
+            most = min(one.left_usd6, funds[one.terms.maker])
+            funded.append(FundedLoanOffer(one, most if most >= one.smallest_usd6 else 0))
+        return sorted(funded, key=_rank)
+
+    async def funds_of(self, lender: Address, at: At) -> int:
+        """The dollars of a lender that the contract could move."""
+        assert self.contract is not None, "a lender has posted an offer there"
+        coin = Stablecoin(self._client, self._deployment.stablecoin_address())
+        held, approved = await asyncio.gather(
+            coin.balance_of(lender, block=at),
+            coin.allowance(lender, self.contract.address, block=at),
+        )
+        return min(held, approved)
+
+    async def loans_of(self, book: ShareLoanBook, account: Address, at: At) -> list[LoanHistory]:
+        """The loans that an account gave, or that a wallet of its investor took; newest first."""
+        if not book.loans:
+            return []
+        identity = IdentityRegistry(self._client, self._deployment.address_of("IdentityRegistry"))
+        known = await identity.attestation_of(account, block=at)
+        wallets = await identity.wallets_of(known.investor_id, block=at) if known else ()
+        loans = reversed(book.loans.values())
+        return [one for one in loans if one.lender == account or one.id.borrower in wallets]
+
+    async def positions(
+        self, loans: Iterable[LoanHistory], moment: ChainMoment
+    ) -> list[LoanPosition]:
+        return await map_concurrently(lambda one: self.position(one, moment), loans, _PARALLEL)
+
+    async def position(self, loan: LoanHistory, moment: ChainMoment) -> LoanPosition:
+        contract, client, address_of = self.contract, self._client, self._deployment.address_of
+        assert contract is not None, "the loan is from its events"
+        (cluster_id, _), wallet, at = loan.id, loan.wallet, moment.at
+        registry = ClusterRegistry(client, address_of("ClusterRegistry"))
+        cluster = await registry.cluster(cluster_id, block=at)
+        assert cluster.share is not None, "the cluster was Live"
+        share = ClusterShare(client, cluster.share)
+        capital = CapitalProceeds(client, address_of("CapitalProceeds"))
+        stored, holder, debt, sale, account = await asyncio.gather(
+            contract.loan_of(loan.id, block=at),
+            contract.holder_of(loan.id, block=at),
+            contract.debt_usd6(loan.id, block=at),
+            contract.sale_of(loan.id, block=at),
+            share.account_state(wallet, block=at),
+        )
+        waiting = await asyncio.gather(
+            share.claimable_usd6(wallet, block=at),
+            capital.read("claimableCapitalUsd6", cluster_id, wallet, block=at),
+            Stablecoin(client, self._deployment.stablecoin_address()).balance_of(wallet, block=at),
+        )
+        if not debt:
+            phase = LoanPhase.REPAID
+        elif cluster.status is ClusterStatus.RETIRED:
+            phase = LoanPhase.RETIRED
+        elif not stored.notice_ends_at:
+            phase = LoanPhase.RUNNING
+        else:
+            phase = LoanPhase.CALLED if moment.time < stored.notice_ends_at else LoanPhase.AUCTION
+        frozen = min(account.frozen, account.balance)
+        return LoanPosition(
+            loan, stored, phase, holder, debt, account.balance, frozen, sum(waiting), *sale
+        )
+
+
+def _rank(funded: FundedLoanOffer) -> tuple[int, ...]:
+    terms = funded.offer.terms
+    is_reserved = terms.reserved_for is not None
+    return terms.cluster_id, not funded.covered_usd6, is_reserved, terms.rate_bps

@@ -1,0 +1,207 @@
+"""Loans against shares and their refusals in words, for the terminal and the page alike."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final
+
+from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
+from rackstream.chain.share_loans import LoanOffer, RepaymentSource
+from rackstream.errors import Conflict, ContractReverted
+from rackstream.formatting import percent, price, utc
+from rackstream.market.share_loans.loan_positions import LoanPhase, LoanPosition
+from rackstream.market.share_offers import short_id
+from rackstream.market.trade_wording import EXPIRED, NOT_OPEN, share_count
+
+_Sentence = Callable[[Mapping[str, Any]], str]
+
+NO_DEBT: Final = "Nothing is owed on this loan."
+NOT_FOR_SALE: Final = "No shares of this loan are for sale."
+BLOCKED: Final = "The stablecoin’s issuer has blocked a party to this payment."
+
+_SOURCES: Final = {
+    RepaymentSource.INCOME: "The shares’ income",
+    RepaymentSource.PAYMENT: "A payment",
+    RepaymentSource.SALE: "The sale",
+    RepaymentSource.REFINANCING: "A new loan",
+}
+
+
+class ShareLoanRefused(Conflict):
+    """The transaction would fail now. If other amounts would pass, `limit` has the nearest ones."""
+
+    code = "share-loan-refused"
+
+
+def rate(bps: int) -> str:
+    return percent(bps, 10_000)
+
+
+def describe_offer(offer: LoanOffer) -> str:
+    """For its maker."""
+    text = (
+        f"You offer to lend {price(offer.amount_usd6)} against shares of cluster"
+        f" {offer.cluster_id}, at most {price(offer.limit_usd6_per_share)} a share, at"
+        f" {rate(offer.rate_bps)} a year with {offer.notice_days} days’ notice. The offer is open"
+        f" until {utc(offer.expires_at)}."
+    )
+    if offer.min_usd6:
+        text += f" The smallest loan is {price(offer.min_usd6)}."
+    if offer.reserved_for:
+        text += f" Only {offer.taker} can borrow."
+    return text + " Only the shares and their income secure the loan."
+
+
+def describe_borrowing(offer: LoanOffer, amount_usd6: int, shares: int, debt_usd6: int) -> str:
+    """For the borrower, who adds `shares` to the loan wallet and owes `debt_usd6` so far."""
+    text = f"You borrow {price(amount_usd6)} at {rate(offer.rate_bps)} a year"
+    text += f", and move {share_count(shares)} to your loan wallet." if shares else "."
+    if debt_usd6:
+        text += f" About {price(debt_usd6)} of it repay your present loan."
+    return (
+        f"{text} The income of the shares there repays the loan. The lender can call it with"
+        f" {offer.notice_days} days’ notice. If you do not repay in time, shares are auctioned,"
+        f" starting at {price(offer.start_usd6_per_share)} each and a fifth less every day."
+    )
+
+
+def describe_phase(position: LoanPosition) -> str:
+    """How a loan stands, and what is for sale."""
+    ends = utc(position.stored.notice_ends_at)
+    text = {
+        LoanPhase.RUNNING: "The loan is running.",
+        LoanPhase.CALLED: f"The loan is called: unless it is repaid, shares are sold from {ends}.",
+        LoanPhase.AUCTION: f"The notice ended at {ends}.",
+        LoanPhase.RETIRED: "The cluster is retired: its proceeds repay the loan.",
+        LoanPhase.REPAID: "The loan is repaid.",
+    }[position.phase]
+    if position.shares_for_sale:
+        text += (
+            f" Up to {share_count(position.shares_for_sale)} can be bought at"
+            f" {price(position.price_usd6)} each."
+        )
+    if position.frozen_shares:
+        text += f" An order has frozen {share_count(position.frozen_shares)}."
+    if position.holder is None:
+        text += " The borrower’s wallet is frozen or blocked."
+    return text
+
+
+def describe_outcome(events: Iterable[DecodedEvent]) -> str:
+    """What a transaction with these events of ShareLoans did."""
+    return " ".join(filter(None, map(describe_event, events))) or "The network has confirmed it."
+
+
+def describe_event(event: DecodedEvent) -> str | None:
+    """None for an event that only sums up others."""
+    sentence = _EVENTS.get(event.name)
+    return sentence(event.fields) if sentence else None
+
+
+def describe_revert(refusal: ContractReverted) -> str:
+    sentence = _REVERTS.get(refusal.name)
+    return sentence(refusal.arguments) if sentence else f"The transaction {refusal.message}."
+
+
+def _repaid(f: Mapping[str, Any]) -> str:
+    rest = f"{price(f['debtUsd6'])} are left" if f["debtUsd6"] else "The loan is repaid"
+    return (
+        f"{_SOURCES[f['source']]} paid {price(f['interestUsd6'])} of interest and"
+        f" {price(f['principalUsd6'])} of principal. {rest}."
+    )
+
+
+def _borrowed(f: Mapping[str, Any]) -> str:
+    added = f", and {share_count(f['shares'])} went to the loan wallet" if f["shares"] else ""
+    return (
+        f"{f['lender']} lent {price(f['amountUsd6'])}. The borrower received"
+        f" {price(f['paidOutUsd6'])}{added}."
+    )
+
+
+def _asked(f: Mapping[str, Any]) -> str:
+    if not f["priceUsd6PerShare"]:
+        return "The borrower withdrew the price."
+    return f"The borrower asks {price(f['priceUsd6PerShare'])} a share until {utc(f['untilAt'])}."
+
+
+def _not_the_holder(f: Mapping[str, Any]) -> str:
+    if f["holder"] == ZERO_ADDRESS:
+        return "The borrower’s wallet is frozen or blocked."
+    return f"Only the borrower can do this: {f['holder']}."
+
+
+def not_attested(wallet: str) -> str:
+    return (
+        f"Your loan wallet {wallet} is not attested as yours, or no longer. Ask your KYC provider"
+        " to admit it (`rackstream run share_loan --admit`)."
+    )
+
+
+_EVENTS: Final[Mapping[str, _Sentence]] = {
+    "OfferPosted": lambda f: f"Offer {short_id(f['offerId'])} is posted.",
+    "OfferCancelled": lambda f: f"Offer {short_id(f['offerId'])} is cancelled.",
+    "Borrowed": _borrowed,
+    "Repaid": _repaid,
+    "SurplusPaid": lambda f: f"{price(f['amountUsd6'])} went to the borrower at {f['payee']}.",
+    "PaymentDeferred": lambda f: (
+        f"The stablecoin refused to pay the lender, for whom {price(f['owedUsd6'])} are kept."
+    ),
+    "OwedPaid": lambda f: f"{price(f['amountUsd6'])} were paid to {f['lender']}.",
+    "Released": lambda f: f"{share_count(f['shares'])} were released to {f['receiver']}.",
+    "Assigned": lambda f: f"The loan was assigned to {f['lender']}.",
+    "Called": lambda f: (
+        f"The lender called the loan. Unless it is repaid, an auction starts at"
+        f" {utc(f['noticeEndsAt'])}, at {price(f['priceUsd6PerShare'])} a share."
+    ),
+    "CallWithdrawn": lambda _: "The lender withdrew the call.",
+    "PriceLowered": lambda f: f"The auction’s price fell to {price(f['priceUsd6PerShare'])}.",
+    "PriceAsked": _asked,
+    "Sold": lambda f: (
+        f"{f['buyer']} bought {share_count(f['shares'])} at {price(f['priceUsd6PerShare'])} each,"
+        f" {price(f['amountUsd6'])} in all."
+    ),
+}
+
+_REVERTS: Final[Mapping[str, _Sentence]] = {
+    "OfferBook_NotOpen": lambda _: NOT_OPEN,
+    "OfferBook_Expired": lambda _: EXPIRED,
+    "OfferBook_NotEnoughLeft": lambda f: f"The offer has {price(f['left'])} left.",
+    "OfferBook_NotTheMaker": lambda _: "Only its maker can cancel an offer.",
+    "OfferBook_NotTheTaker": lambda f: f"This offer is reserved for {f['taker']}.",
+    "OfferBook_AlreadyPosted": lambda _: "This offer was already posted.",
+    "InflowPausable_Paused": lambda f: f"The guardian has paused this until {utc(f['untilAt'])}.",
+    "ShareLoans_NoShare": lambda _: "The cluster has no shares yet.",
+    "ShareLoans_NotLive": lambda _: "The cluster is not live.",
+    "ShareLoans_Stale": lambda _: "The cluster’s figures are stale. New loans wait for a report.",
+    "ShareLoans_Retired": lambda _: "The cluster is retired: its shares are no longer sold.",
+    "ShareLoans_OwnOffer": lambda _: "You cannot lend to yourself.",
+    "ShareLoans_NotTheHolder": _not_the_holder,
+    "ShareLoans_NotTheLender": lambda f: f"Only the lender can do this: {f['lender']}.",
+    "ShareLoans_InvalidLender": lambda f: f"{f['lender']} cannot be a lender.",
+    "ShareLoans_WalletNotAttested": lambda f: not_attested(f["wallet"]),
+    "ShareLoans_TooSmall": lambda f: f"The loan must be at least {price(f['minimumUsd6'])}.",
+    "ShareLoans_OverLimit": lambda f: f"The shares support at most {price(f['limitUsd6'])}.",
+    "ShareLoans_NoDebt": lambda _: NO_DEBT,
+    "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} are still owed.",
+    "ShareLoans_NothingToCollect": lambda _: "The loan wallet has nothing that could be paid now.",
+    "ShareLoans_NoCollateral": lambda _: "The loan wallet has no shares that could move.",
+    "ShareLoans_NothingOwed": lambda _: "No payment waits for this lender.",
+    "ShareLoans_AlreadyCalled": lambda f: (
+        f"The loan is already called. Its notice ends at {utc(f['noticeEndsAt'])}."
+    ),
+    "ShareLoans_NotCalled": lambda _: "The loan is not called.",
+    "ShareLoans_TooEarly": lambda f: f"The price can be lowered from {utc(f['lowerFromAt'])}.",
+    "ShareLoans_CollateralFrozen": lambda _: "The price stands while shares are frozen or locked.",
+    "ShareLoans_AtFloor": lambda f: (
+        f"The price is at its floor of {price(f['floorUsd6PerShare'])}: below it, the shares"
+        " would not repay the debt. A lender who would accept less forgives part of the loan."
+    ),
+    "ShareLoans_NotForSale": lambda _: NOT_FOR_SALE,
+    "ShareLoans_PriceTooHigh": lambda f: f"The price rose to {price(f['priceUsd6PerShare'])}.",
+    "ClusterShare_BooksClosed": lambda _: (
+        "The cluster’s books are closed, so its shares stay in the loan wallet. Collecting pays"
+        " what they receive to the borrower."
+    ),
+    "ERC7943CannotReceive": lambda f: f"{f['account']} is not attested, or no longer.",
+}

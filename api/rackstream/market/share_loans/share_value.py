@@ -1,0 +1,77 @@
+"""Three hints at what a share is worth, for lenders who set a limit. No contract reads them."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry, ClusterShare, Waterfall
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import RATE_SCALE, Block, Cluster
+from rackstream.domain.revenue.debt_service import hardware_value_down
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.financing.loan_reader import LoanReader
+from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.market.share_offers import ShareOfferReader, ShareTrade
+from rackstream.types import ClusterId, Epoch
+
+
+@dataclass(frozen=True, slots=True)
+class ShareValue:
+    """For one whole share, rounded down.
+
+    Attributes:
+        month_usd6: The income of 30 days at the rate that streams now.
+        book_usd6: (hardware after depreciation + reserve − the cluster's loans) / shares, or 0.
+    """
+
+    last_trade: ShareTrade | None
+    month_usd6: int
+    book_usd6: int
+
+
+class ShareValueReader:
+    """Readings raise Unavailable or ChainError."""
+
+    def __init__(
+        self, client: ChainClient, deployment: Deployment, offers: ShareOfferReader | None = None
+    ) -> None:
+        self._client = client
+        self._offers = offers or ShareOfferReader(client, deployment)
+        self._facilities = LoanReader(client, deployment)
+        self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._waterfall = Waterfall(client, deployment.address_of("Waterfall"))
+
+    async def read(self, cluster_id: ClusterId, block: Block) -> ShareValue | None:
+        """None if the cluster has no shares."""
+        at = block.number
+        cluster = await self._registry.cluster(cluster_id, block=at)
+        if cluster.share is None:
+            return None
+        share = ClusterShare(self._client, cluster.share)
+        supply, stream, trades, equity = await asyncio.gather(
+            share.total_supply(block=at),
+            share.stream_state(block=at),
+            self._offers.trades(cluster_id, at, 1),
+            self._equity_usd6(cluster_id, cluster, block),
+        )
+        if not supply:
+            return None
+        month = stream.rate_per_second * 30 * SECONDS_A_DAY * UNIT // (RATE_SCALE * supply)
+        return ShareValue(next(iter(trades), None), month, max(equity, 0) * UNIT // supply)
+
+    async def _equity_usd6(self, cluster_id: ClusterId, cluster: Cluster, block: Block) -> int:
+        state = await self._waterfall.state(cluster_id, block=block.number)
+        reserve = state.reserve_assigned - state.reserve_drawn
+        if financed := await self._facilities.read(cluster_id, block):
+            return financed.value_usd6 + reserve - financed.financing.debt_usd6
+        epoch, first = epoch_at(block.time), cluster.first_epoch
+        spec, _ = await self._registry.spec_at(cluster_id, epoch, block=block.number)
+        return reserve + hardware_value_down(
+            spec.price_paid_usd6,
+            accepted=1,
+            planned=1,
+            age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
+            life_seconds=spec.depreciation_life_seconds,
+        )

@@ -1,0 +1,5 @@
+"""Lend or borrow against a cluster's shares, or buy the shares of a loan."""
+
+from rackstream.operations.commands.share_loan import cli
+
+__all__ = ["cli"]
