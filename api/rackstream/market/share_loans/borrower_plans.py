@@ -6,7 +6,7 @@ from typing import Final
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.share_loans import RepaymentSource, ShareLoanId
-from rackstream.formatting import SECONDS_A_DAY, price, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, price, shares, utc
 from rackstream.market.plans import (
     DEFAULT_HOURS,
     MAX_HOURS,
@@ -21,7 +21,6 @@ from rackstream.market.share_loans.loan_book import PostedLoanOffer
 from rackstream.market.share_loans.loan_desk import ShareLoanDesk
 from rackstream.market.share_loans.loan_positions import LoanPosition
 from rackstream.market.share_loans.loan_wording import ShareLoanRefused
-from rackstream.market.share_offers import ShareOfferReader
 from rackstream.market.trade_wording import describe_rule, share_count
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 
@@ -80,12 +79,36 @@ async def _plan_borrowing(
         text = f"First allow the loan contract to move {share_count(units)}."
         approval = TradeStep(share.address, data, text)
     text = words.describe_borrowing(terms, amount_usd6, units, debt)
-    trades = ShareOfferReader(desk.contract.client, desk.deployment)
-    for trade in await trades.trades(loan.cluster_id, desk.moment.block, 1):
-        if trade.price_usd6 > terms.start_usd6_per_share:
-            text += f" Take care: that start is below the last trade, at {price(trade.price_usd6)}."
+    text += await _outlook(desk, offer, loan, share, amount_usd6, units)
     arguments = terms, loan.borrower, units, amount_usd6
     return await desk.plan(text, "borrow", *arguments, approval=approval)
+
+
+async def _outlook(
+    desk: ShareLoanDesk,
+    offer: PostedLoanOffer,
+    loan: ShareLoanId,
+    share: ClusterShare,
+    amount_usd6: int,
+    units: int,
+) -> str:
+    """Compares the income with the interest, and the auction's start with the last trade."""
+    client, terms = desk.contract.client, offer.terms
+    value = await desk.reader.values.read(loan.cluster_id, await client.block())
+    assert value is not None, "the borrower has shares"
+    held = units + await share.balance_of(await desk.contract.wallet_of(loan))
+    income, interest = (
+        held * value.month_usd6 // UNIT,
+        amount_usd6 * terms.rate_bps * 30 // _YEAR_BPS_DAYS,
+    )
+    text = (
+        f" At today’s rate the shares earn {dollars(income)} in 30 days, and the interest is"
+        f" {dollars(interest)}."
+    )
+    trade = value.last_trade
+    if trade and trade.price_usd6 > terms.start_usd6_per_share:
+        text += f" The auction’s start is below the last trade, at {price(trade.price_usd6)}."
+    return text
 
 
 async def _shares_to_add(
@@ -147,7 +170,7 @@ async def plan_repayment(
             value=due,
             limit=held,
         )
-    approval = await desk.dollar_approval(most)
+    approval = await desk.dollar_approval(most, most - due)
     return await desk.plan(text, "repay", *loan, most, approval=approval, done_before=done_before)
 
 

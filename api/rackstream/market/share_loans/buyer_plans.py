@@ -18,7 +18,9 @@ async def plan_lowering(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
 
 
 async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> TradePlan:
-    """Buy collateral at its present price. A refusal names the nearest quantities that pass."""
+    """Buy `units` of collateral at its present price, or all that is for sale if that is less. A
+    refusal names the nearest quantities that pass.
+    """
     require_ranges(ShareLoanRefused, ("number of shares", units, 1, UINT64_MAX, shares))
     position = await desk.position(loan)
     done_before = _bought_before(position, desk.account, desk.moment.time)
@@ -37,6 +39,9 @@ async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> T
             return f"The shares cost {price(cost)}, and you have {price(held)}."
         return None
 
+    # The shares for sale grow with the interest. Without a margin, a speck of debt would be left.
+    most_units = min(units, _with_margin(position.shares_for_sale))
+    units = min(units, position.shares_for_sale)
     if reason := await obstacle(units):
         share = await desk.share_of(loan.cluster_id)
         bounds = await holding_bounds(desk.identity, share.address, wallet, desk.account)
@@ -45,14 +50,15 @@ async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> T
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
         text = f"{reason} {others} would pass. {done_before or ''}".strip()
         raise ShareLoanRefused(text, value=units, limit=nearest)
-    total = _cost_up(units, most_price)
+    total = _cost_up(most_units, most_price)
     text = (
-        f"You buy {share_count(units)} of cluster {loan.cluster_id} for at most {price(most_price)}"
-        f" each, {price(total)} in all. You get fewer if the debt needs fewer by then."
+        f"You buy {share_count(units)} of cluster {loan.cluster_id} at"
+        f" {price(position.price_usd6)} each, and pay at most {price(total)}. You get fewer if the"
+        " debt needs fewer by then."
     )
-    approval = await desk.dollar_approval(total)
+    approval = await desk.dollar_approval(total, total - _cost_up(units, position.price_usd6))
     return await desk.plan(
-        text, "buy", *loan, units, most_price, approval=approval, done_before=done_before
+        text, "buy", *loan, most_units, most_price, approval=approval, done_before=done_before
     )
 
 
@@ -65,8 +71,13 @@ def _not_for_sale(position: LoanPosition) -> str | None:
 
 
 def _most_price(position: LoanPosition) -> int:
-    """The floor rises with the interest, so it gets a margin of 0.1 %."""
-    return max(position.price_usd6, position.floor_usd6 * 1_001 // 1_000 + 1)
+    """The floor rises with the interest."""
+    return max(position.price_usd6, _with_margin(position.floor_usd6))
+
+
+def _with_margin(value: int) -> int:
+    """0.1 % more: the interest of eight hours at the highest rate."""
+    return value + value // 1_000 + 1
 
 
 def _cost_up(units: int, price_usd6: int) -> int:

@@ -137,6 +137,20 @@ def test_buy__price_at_its_floor__passes_although_interest_raises_it(place):
     assert loans_of(place).debtUsd6(1, place.ada) == 0
 
 
+def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(place):
+    no_limits = (0, 0, 0, [0, 0, 0], False)
+    place.scenario.system.identity.scheduleLimits(
+        place.share, no_limits, sender=place.scenario.issuer
+    )
+    _auction(place, 5)
+    party = ShareLoanParty(place.record, place.ben)
+    plan = party.ask(lambda d: plan_purchase(d, ShareLoanId(1, place.ada.address), 500 * SHARE))
+    pass_days(0.5)
+    party.send(plan)
+    assert loans_of(place).debtUsd6(1, place.ada) == 0
+    assert 255 * SHARE < place.share.balanceOf(place.ben) < 256 * SHARE
+
+
 def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call(place):
     lend_to_ada(place)
     place.run(of_ada(place, "--call"), place.mira)
@@ -188,6 +202,7 @@ def test_borrow__auction_would_start_below_the_last_trade__warns(place):
     admit_wallet(place)
     said = place.run(f"share_loan --borrow {offer} --dollars 500", place.ada)
     assert "starting at $12.00 each" in said
+    assert "earn $0.00 in 30 days, and the interest is $4.52" in said
     assert "below the last trade, at $30.40" in said
 
 
