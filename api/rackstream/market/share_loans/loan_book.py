@@ -60,6 +60,7 @@ class LoanHistory:
         offer: The offer that it was taken from.
         collected_at: When money last left the loan wallet; at first, when the loan began.
         notice_ends_at: 0 unless it is open and called.
+        asked_until: When the borrower's price ends; 0 without one.
         is_released: Whether shares were released after it was repaid.
     """
 
@@ -74,6 +75,7 @@ class LoanHistory:
     interest_paid_usd6: int = 0
     principal_paid_usd6: int = 0
     notice_ends_at: int = 0
+    asked_until: int = 0
     is_open: bool = True
     is_released: bool = False
 
@@ -84,9 +86,11 @@ class LoanHistory:
             self.interest_paid_usd6 += fields["interestUsd6"]
             self.principal_paid_usd6 += fields["principalUsd6"]
             if not fields["debtUsd6"]:
-                self.is_open, self.notice_ends_at = False, 0
+                self.is_open, self.notice_ends_at, self.asked_until = False, 0, 0
         elif name in ("Called", "CallWithdrawn"):
             self.notice_ends_at = fields.get("noticeEndsAt", 0)
+        elif name == "PriceAsked":
+            self.asked_until = fields["untilAt"]
         elif name == "Released":
             self.is_released = True
         elif name == "Assigned":

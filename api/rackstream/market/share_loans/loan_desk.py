@@ -110,12 +110,16 @@ class ShareLoanDesk:
         if reason := await money_obstacle(self.coin, *parties):
             raise ShareLoanRefused(words.BLOCKED if reason == BLOCKED else reason)
 
-    async def dollar_approval(self, amount_usd6: int) -> TradeStep | None:
-        """An account has one allowance for all its loans. It must also cover the open offers."""
+    async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> TradeStep | None:
+        """An account has one allowance for all its loans. It must also cover the open offers.
+
+        `margin_usd6` of the amount are for interest that has not accrued yet. Half of that is
+        enough: otherwise a plan that is made again after its approval would need another one.
+        """
         offers = self.book.open_offers(self.moment.time)
         offered = sum(one.left_usd6 for one in offers if one.terms.maker == self.account)
         coin, spender, total = self.coin, self.contract.address, offered + amount_usd6
-        if await coin.allowance(self.account, spender) >= total:
+        if await coin.allowance(self.account, spender) >= total - margin_usd6 // 2:
             return None
         text = f"First allow the loan contract to move {price(total)}"
         text += f", including {price(offered)} for your open offers." if offered else "."

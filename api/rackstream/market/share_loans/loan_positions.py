@@ -32,6 +32,8 @@ from rackstream.market.share_loans.loan_book import (
     PostedLoanOffer,
     ShareLoanBook,
 )
+from rackstream.market.share_loans.share_value import ShareValueReader
+from rackstream.market.share_offers import ShareOfferReader
 from rackstream.types import Address
 
 _PARALLEL: Final = 8
@@ -108,7 +110,10 @@ class ShareLoanReader:
     All readings raise Unavailable or ChainError.
     """
 
-    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+    def __init__(
+        self, client: ChainClient, deployment: Deployment, market: ShareOfferReader | None = None
+    ) -> None:
+        self.values = ShareValueReader(client, deployment, market)
         self._client = client
         self._deployment = deployment
         self.contract: ShareLoans | None = None
