@@ -42,7 +42,11 @@ class Command:
 
     def database_pid(self) -> int | None:
         file = self.folder / "state" / "postgres" / "postmaster.pid"
-        return int(file.read_text().split()[0]) if file.exists() else None
+        try:
+            # Negative while `initdb` runs a server of its own.
+            return abs(int(file.read_text().split()[0]))
+        except (FileNotFoundError, IndexError):
+            return None
 
     def pids(self, word: str) -> list[int]:
         """Process ids of its children whose command line has this word, oldest first."""

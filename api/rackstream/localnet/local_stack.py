@@ -306,8 +306,7 @@ def _database(
         ending.callback(external.drop)
         return external.url
     postgres = Postgres(options.workspace.state / "postgres")
-    postgres.start()
-    supervisor.add(postgres)
+    supervisor.start(postgres)
     return postgres.url
 
 

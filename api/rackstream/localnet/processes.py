@@ -207,6 +207,15 @@ class Supervisor:
         self.failure: ProcessFailure | None = None
         self._watcher = threading.Thread(target=self._watch, name="supervisor", daemon=True)
 
+    def start(self, service: Service) -> None:
+        """Start a service and watch it. Raises ProcessFailure.
+
+        Signals wait for both steps: a server that detaches itself would otherwise be left running.
+        """
+        with signals_deferred():
+            service.start()
+            self.add(service)
+
     def add(self, service: Service) -> None:
         """Watch a running service. Services are stopped in reverse order."""
         with self._lock:
@@ -284,7 +293,9 @@ class Supervisor:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
+        # A second Ctrl-C must not skip the services that are stopped last.
+        with signals_deferred():
+            self.close()
 
 
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -306,6 +317,24 @@ def stopped_by_signals() -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def signals_deferred() -> Iterator[None]:
+    """Handle SIGINT, SIGTERM and SIGHUP only after the block. For the main thread."""
+    received: list[int] = []
+
+    def note(number: int, frame: FrameType | None) -> None:
+        received.append(number)
+
+    before = {number: signal.signal(number, note) for number in _STOPPING}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+        if received:
+            signal.raise_signal(received[0])
 
 
 def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rackstream.localnet.postgres import Postgres
-from rackstream.localnet.processes import ProcessFailure
+from rackstream.localnet.processes import ProcessFailure, signals_deferred
 
 
 @dataclass(frozen=True)
@@ -59,6 +59,7 @@ def claimed(workspace: Workspace) -> Iterator[None]:
         if (leftover / "postmaster.pid").exists():
             # An earlier run was killed, and its database server may still be running.
             abandoned = Postgres(leftover)
-            abandoned.start()
-            abandoned.stop()
+            with signals_deferred():
+                abandoned.start()
+                abandoned.stop()
         yield

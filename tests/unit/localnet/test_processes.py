@@ -184,3 +184,27 @@ def test_run_stopped_by_signals__any_of_them__cancels(
 
 def test_run_stopped_by_signals__undisturbed__gives_the_result() -> None:
     assert run_stopped_by_signals(asyncio.sleep(0, 7)) == 7
+
+
+class InterruptedServer:
+    """A Service that gets Ctrl-C while it starts, and again while it stops."""
+
+    name, pid, is_running = "server", None, False
+
+    def start(self) -> None:
+        self.is_running = True
+        signal.raise_signal(signal.SIGINT)
+
+    def is_alive(self) -> bool:
+        return self.is_running
+
+    def stop(self) -> None:
+        signal.raise_signal(signal.SIGINT)
+        self.is_running = False
+
+
+def test_start__interrupted_while_starting_and_stopping__the_service_is_stopped() -> None:
+    server = InterruptedServer()
+    with pytest.raises(KeyboardInterrupt), stopped_by_signals(), Supervisor(print) as supervisor:
+        supervisor.start(server)
+    assert not server.is_running
