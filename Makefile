@@ -35,7 +35,7 @@ TRACE ?= $(wildcard ../shared/data/gpu_duty_cycle.csv.gz)
 REQUESTS ?= $(wildcard ../shared/data/llm_requests_code.csv.gz)
 
 .PHONY: demo
-demo: $(READY) ## Tokenise, measure, pay by the inference and stream a GPU cluster (TRACE=FILE, REQUESTS=FILE, EPOCHS=n)
+demo: $(READY) ## Tokenise, measure, lease, pay and stream a GPU cluster (TRACE=FILE, REQUESTS=FILE, EPOCHS=n)
 	@$(BIN)/python -m rackstream demo $(if $(TRACE),--trace "$(TRACE)") $(if $(EPOCHS),--epochs $(EPOCHS)) \
 		$(if $(REQUESTS),--requests "$(REQUESTS)") $(if $(PRICE),--price "$(PRICE)") $(ARGS)
 

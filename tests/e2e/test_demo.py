@@ -59,6 +59,7 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
         for one in said["epochs"]
     ] == hours
     assert said["succeeded"] is True
+    assert not said.keys() & {"market", "shareLoan"}
     assert said["trace"]["name"] == "odd.csv"
     assert said["trace"]["selfMade"] is False
     assert said["trace"]["gpus"] == 5
@@ -154,14 +155,12 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert broken_by_demo(demo.folder) == []
 
 
-def test_demo__long_outages_with_market__refunds_lessees_and_investors(
-    start: Start, tmp_path: Path
-) -> None:
+def test_demo__long_outages__refunds_lessees_and_investors(start: Start, tmp_path: Path) -> None:
     trace = tmp_path / "outages.csv"
     minutes = [minute for minute in range(121) if not 20 <= minute % 60 < 35]
     rows = [f"50,{1_600_000_000 + one * 60},gpu-{gpu}" for gpu in range(3) for one in minutes]
     trace.write_text("\n".join(["value,timestamp_anon,container_ip", *rows]) + "\n")
-    demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10", "--market"])
+    demo = start("demo", ["--trace", str(trace), "--requests-an-hour", "10"])
     demo.wait_until("first report", lambda: demo.settled() >= 1)
     os.kill(demo.pids("anvil")[0], signal.SIGKILL)
     assert demo.wait() == 0, demo.text()
@@ -177,6 +176,15 @@ def test_demo__long_outages_with_market__refunds_lessees_and_investors(
     assert said["market"]["refundedUsd6"] == PRICE_USD6
     assert said["incomeUsd6"]["leases"] == 3 * PRICE_USD6
     assert said["market"]["tradedUsd6"] == 3_375 * 10**6
+    loan = said["shareLoan"]
+    assert loan["paidToLenderUsd6"] - loan["borrowedUsd6"] == loan["interestUsd6"] > 0
+    # The borrower's figures include its loan wallet, and it has its shares again.
+    earned = sum(holder["earnedUsd6"] for holder in said["holders"])
+    assert 0 <= said["waterfallUsd6"]["holders"] - earned <= len(said["holders"])
+    assert sum(holder["shares"] for holder in said["holders"]) == 10**12
+    assert "Birch Family borrowed $" in demo.text()
+    assert "Loan against shares" in (demo.folder / "report.txt").read_text()
+    assert broken_by_demo(demo.folder) == []
 
 
 @pytest.mark.parametrize(
@@ -249,6 +257,7 @@ def test_demo__every_kind_of_process_killed__recovers_and_loses_nothing(
     assert len(said["epochs"]) == 9
     assert said["loan"]["lentUsd6"] == 10_000 * 10**6
     assert said["loan"]["claimedUsd6"] > 0
+    assert said["shareLoan"]["repayments"] > 1
     died = {"reporter-2", "anvil", "gateway", "upstream", "postgresql"}
     assert said["restarts"].keys() >= died
     assert said["inference"]["requests"] == 9 * 50
@@ -281,4 +290,7 @@ def test_demo__another_in_its_folder__says_so(start: Start) -> None:
     second = start("demo", ["--epochs", "1"])
     assert second.wait(60) == 1
     assert "another command is running" in second.text()
-    end_and_look(first, signal.SIGINT)
+    # Usually the server is still starting then.
+    first.wait_until("its database", (first.folder / "state/postgres/postmaster.pid").exists)
+    assert end_and_look(first, signal.SIGINT) == (130, [])
+    assert first.database_pid() is None

@@ -158,4 +158,5 @@ def test_demo__installed__ends_well_in_an_empty_folder(wheel: Path, tmp_path: Pa
     assert summary["succeeded"] is True
     assert summary["trace"]["selfMade"] is True
     assert summary["inference"]["requests"] == 10
+    assert summary["shareLoan"]["interestUsd6"] > 0
     assert [path.name for path in full.folder.iterdir()] == ["out"]

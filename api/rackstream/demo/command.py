@@ -10,6 +10,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from rackstream.formatting import exact_dollars
 from rackstream.localnet.options import (
@@ -43,11 +44,12 @@ DEFAULT_OUTPUT = Path("out/demo")
 )
 @price_option
 @click.option(
-    "--market",
+    "--market/--no-market",
     "has_market",
-    is_flag=True,
-    help="Lease GPUs and sell shares through the market's contracts (a preview). Lessees prepay 40"
-    " per cent of --price for each GPU-hour, busy or not; outages are refunded.",
+    default=None,
+    help="Lease GPUs, sell shares and borrow against shares through the market's contracts. Lessees"
+    " prepay 40 per cent of --price for each GPU-hour, busy or not; outages are refunded. Default:"
+    " with the market, unless --price is given.",
 )
 @click.option(
     "--out",
@@ -64,13 +66,17 @@ def cli(
     requests: Path | None,
     an_hour: int,
     price_usd6: int,
-    has_market: bool,
+    has_market: bool | None,
     output: Path,
     is_full: bool,
 ) -> None:
     """Tokenise a GPU cluster, measure it, sell its inference and stream income to its holders."""
     from rackstream.demo.run import DemoOptions, run
 
+    if has_market is None:
+        # --price alone is promised to bill busy GPU time.
+        source = click.get_current_context().get_parameter_source("price_usd6")
+        has_market = source is ParameterSource.DEFAULT
     rent_usd6 = price_usd6 * 40 // 100 if has_market else None
     if rent_usd6 is not None and not 1 <= rent_usd6 <= UINT32_MAX:
         raise click.BadParameter(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
@@ -29,6 +29,7 @@ from rackstream.demo.market import SELLER
 from rackstream.demo.market_result import MarketResult, market_result_of
 from rackstream.demo.sales import Sales, equations_of_sales
 from rackstream.demo.scenario import DemoScenario
+from rackstream.demo.share_loan_result import ShareLoanResult, share_loan_result_of
 from rackstream.domain.revenue.stream_attribution import StreamAttribution
 from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -38,13 +39,14 @@ from rackstream.localnet.cluster_setup import (
     INFERENCE_FUNDS_USD6,
     LocalCluster,
 )
+from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.lease_customers import bill_usd6
 from rackstream.types import Address, Epoch
 
 
 @dataclass(frozen=True)
 class HolderResult:
-    """A holder's result in 10⁻⁶ dollars; `exact` is the income according to the exact model."""
+    """A holder's result in 10⁻⁶ dollars, with that of its loan wallet."""
 
     name: str
     address: Address
@@ -52,17 +54,22 @@ class HolderResult:
     earned_usd6: int
     claimed_usd6: int
     claimable_usd6: int
-    exact: Fraction
 
 
 @dataclass(frozen=True)
 class Ending:
-    """The state on chain at the end of the scenario."""
+    """The state on chain at the end of the scenario.
+
+    Attributes:
+        accounts: Of the holders' own wallets and the loan wallet.
+        exact: The income of each wallet according to the exact model.
+    """
 
     at: int
     waterfall: WaterfallState
     stream: StreamState
     accounts: Mapping[Address, AccountState]
+    exact: Mapping[Address, Fraction]
     reading: MeterReading
     figures: Mapping[int, ClusterFigures]
     counted: Mapping[int, int]
@@ -73,6 +80,7 @@ class Ending:
     sales: Sales
     funding: Funding
     market: MarketResult | None = None
+    share_loan: ShareLoanResult | None = None
 
 
 async def ending_of(scenario: DemoScenario) -> Ending:
@@ -95,22 +103,13 @@ async def ending_of(scenario: DemoScenario) -> Ending:
         to_block=block,
         first_indexed=[opened.cluster_id.to_bytes(32, "big")],
     )
-    income = await _exact_income(scenario, share_events, newest.time)
     accounts = {
-        holder.address: await scenario.share.account_state(holder.address, block=block)
+        wallet: await scenario.share.account_state(wallet, block=block)
         for holder in dev_accounts.HOLDERS
+        for wallet in scenario.wallets_of(holder)
     }
     holders = tuple(
-        HolderResult(
-            name=holder.name,
-            address=holder.address,
-            shares=accounts[holder.address].balance,
-            earned_usd6=accounts[holder.address].claimed_usd6
-            + accounts[holder.address].earned // EARNED_SCALE,
-            claimed_usd6=accounts[holder.address].claimed_usd6,
-            claimable_usd6=accounts[holder.address].earned // EARNED_SCALE,
-            exact=income.get(holder.address, Fraction(0)),
-        )
+        _holder_result(holder, [accounts[wallet] for wallet in scenario.wallets_of(holder)])
         for holder in dev_accounts.HOLDERS
     )
     owners = [opened.waterfall, opened.share, dev_accounts.operator().address]
@@ -128,11 +127,17 @@ async def ending_of(scenario: DemoScenario) -> Ending:
     if scenario.market is not None:
         hours, price_usd6 = len(scenario.epochs), scenario.financing.terms.price_usd6
         market = await market_result_of(scenario.market, scenario.stablecoin, hours, price_usd6)
+    share_loan = None
+    if scenario.share_loan is not None:
+        share_loan = await share_loan_result_of(
+            scenario.share_loan, scenario.stablecoin, from_block=opened.start_block, block=block
+        )
     return Ending(
         at=newest.time,
         waterfall=await scenario.waterfall.state(opened.cluster_id, block=block),
         stream=await scenario.share.stream_state(block=block),
         accounts=accounts,
+        exact=await _exact_income(scenario, share_events, newest.time),
         reading=await scenario.oracle.reading(opened.cluster_id, block=block),
         figures={
             event.fields["epoch"]: ClusterFigures.unpack(event.fields["figures"]) for event in logs
@@ -146,13 +151,21 @@ async def ending_of(scenario: DemoScenario) -> Ending:
         },
         sales=sales,
         market=market,
+        share_loan=share_loan,
         funding=await funding_of(client, opened, scenario.financing, newest),
     )
 
 
+def _holder_result(holder: Account, accounts: Sequence[AccountState]) -> HolderResult:
+    claimed = sum(one.claimed_usd6 for one in accounts)
+    claimable = sum(one.earned // EARNED_SCALE for one in accounts)
+    held = sum(one.balance for one in accounts)
+    return HolderResult(holder.name, holder.address, held, claimed + claimable, claimed, claimable)
+
+
 async def _exact_income(
     scenario: DemoScenario, events: list[DecodedEvent], until: int
-) -> dict[str, Fraction]:
+) -> dict[Address, Fraction]:
     times: dict[int, int] = {}
     for event in events:
         number = event.log.block_number
@@ -177,6 +190,7 @@ def equations_of(
 ) -> list[Equation]:
     """All equations. The demo succeeds only if all of them hold."""
     opened, dues = scenario.opened, [one.loan_due_usd6 for one in scenario.snapshots]
+    loan = end.share_loan
     return [
         *_measuring(scenario, end, expected),
         *equations_of_sales(end.sales),
@@ -186,6 +200,7 @@ def equations_of(
         *_custody(opened, end),
         *equations_of_offering(end.funding, opened.term("gpuCount"), expected.values(), end.supply),
         *equations_of_loan(end.funding, opened, end.at, end.waterfall.tranches_assigned, dues),
+        *(loan.equations(end.accounts[loan.wallet].claimed_usd6) if loan else ()),
     ]
 
 
@@ -311,12 +326,8 @@ def _streaming(end: Ending) -> list[Equation]:
     earned = sum(one.earned for one in end.accounts.values())
     furthest = max(
         (
-            abs(
-                one.exact
-                - one.claimed_usd6
-                - Fraction(end.accounts[one.address].earned, EARNED_SCALE)
-            )
-            for one in end.holders
+            abs(end.exact.get(wallet, 0) - one.claimed_usd6 - Fraction(one.earned, EARNED_SCALE))
+            for wallet, one in end.accounts.items()
         ),
         default=Fraction(0),
     )
@@ -359,6 +370,10 @@ def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
     if end.market is not None:
         # The buyer of shares came with these dollars.
         received -= end.market.traded_usd6
+    text, due = "claimed + refunded", claimed + end.funding.holders_refunded_usd6
+    if end.share_loan is not None:
+        text += " − interest on the share loan"
+        due -= end.share_loan.interest_usd6
     return [
         equal(
             "stablecoin in the waterfall = its books",
@@ -374,11 +389,7 @@ def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
             end.stream.funded_usd6 - claimed,
             end.balances[opened.share],
         ),
-        equal(
-            "stablecoin of the holders = claimed + refunded",
-            claimed + end.funding.holders_refunded_usd6,
-            received,
-        ),
+        equal(f"stablecoin of the holders = {text}", due, received),
         equal(
             "stablecoin of the operator = paid to it",
             state.operator_paid,

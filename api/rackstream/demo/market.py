@@ -1,4 +1,4 @@
-"""`rackstream demo --market`: GPUs are leased, and shares sold, through the market's contracts.
+"""The demo's market: GPUs are leased, and shares sold, through the market's contracts.
 
 1. Before the first hour, each customer rents a third of the GPUs that run from the start, for all
    hours, and pays in advance. One GPU stays unleased, for the gateway.
@@ -15,13 +15,12 @@ from functools import partial
 
 import httpx
 
-from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Contract, Stablecoin
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Stablecoin
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.lease_contract import LeaseOffer
 from rackstream.chain.share_market import ShareOffer, share_market_in
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
-from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import NoStatement
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.localnet import dev_accounts
@@ -96,16 +95,20 @@ class DemoMarket:
             expires_at=await self._chain.now() + SECONDS_A_DAY,
             salt=0,
         )
-        await self._call(operator, self.contract, "post", offer)
+        await self._chain.call(operator, self.contract, "post", offer)
         for number, gpus in enumerate(self.gpus):
             lessee, price = (
                 dev_accounts.CUSTOMERS[number].signer,
                 len(gpus) * hours * self.rent_usd6,
             )
-            await self._call(lessee, self._stablecoin, "approve", self.contract.address, price)
-            await self._call(lessee, self.contract, "rent", offer, len(gpus), first, first + hours)
+            await self._chain.call(
+                lessee, self._stablecoin, "approve", self.contract.address, price
+            )
+            await self._chain.call(
+                lessee, self.contract, "rent", offer, len(gpus), first, first + hours
+            )
             ids = sorted(one.gpu_id for one in gpus)
-            await self._call(operator, self.contract, "place", number + 1, ids, b"")
+            await self._chain.call(operator, self.contract, "place", number + 1, ids, b"")
         await self._chain.checkpoint()
 
     async def settle(self, epoch: int) -> None:
@@ -113,9 +116,11 @@ class DemoMarket:
         keeper, cluster_id = dev_accounts.keeper(), self._opened.cluster_id
         for lease in await self._chain.retry(self.leases):
             agreed = await self._statement(lease, Epoch(epoch + 1))
-            await self._call(keeper, self.contract, "settle", agreed.statement, agreed.signatures)
+            await self._chain.call(
+                keeper, self.contract, "settle", agreed.statement, agreed.signatures
+            )
         if due := await self._chain.retry(partial(self.contract.read, "dueUsd6", cluster_id)):
-            await self._call(keeper, self.contract, "passRent", cluster_id)
+            await self._chain.call(keeper, self.contract, "passRent", cluster_id)
             self.paid_usd6 += due
 
     async def leases(self) -> list[GpuLease]:
@@ -138,9 +143,9 @@ class DemoMarket:
             salt=0,
         )
         share, amount = ClusterShare(market.client, self._opened.share), TRADED_SHARES * price_usd6
-        await self._call(SELLER.signer, share, "approve", market.address, units)
+        await self._chain.call(SELLER.signer, share, "approve", market.address, units)
         await self._chain.send(SELLER.signer, market.address, market.encode_post(offer))
-        await self._call(BUYER.signer, self._stablecoin, "approve", market.address, amount)
+        await self._chain.call(BUYER.signer, self._stablecoin, "approve", market.address, amount)
         await self._chain.send(BUYER.signer, market.address, market.encode_take(offer, units))
 
     async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
@@ -154,8 +159,3 @@ class DemoMarket:
                 if time.monotonic() > deadline:
                     raise
             await asyncio.sleep(_POLL_SECONDS)
-
-    async def _call(
-        self, signer: Signer, contract: Contract, function: str, *arguments: object
-    ) -> None:
-        await self._chain.send(signer, contract.address, contract.encode(function, *arguments))

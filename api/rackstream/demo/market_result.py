@@ -1,4 +1,4 @@
-"""What the leases of `rackstream demo --market` came to, on chain and according to the trace."""
+"""What the demo's leases and its trade came to, on chain and according to the trace."""
 
 from __future__ import annotations
 

@@ -19,6 +19,7 @@ from rackstream.demo.report import (
     tenths,
     totals_of,
 )
+from rackstream.demo.share_loan import BORROWER
 from rackstream.formatting import add_up_in_cents, dollars, exact_dollars, percent
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.local_financing import PERIODS
@@ -46,8 +47,9 @@ def print_overview(result: DemoResult, files: Mapping[str, Path], output: Consol
     they are."""
     width = min(output.width, WIDTH)
     opened, total = result.scenario.opened, totals_of(result.end)
+    hours = len(result.scenario.epochs)
     output.print(
-        f"\n[bold]{escape(opened.spec.name)}[/]: {len(result.scenario.epochs)} hours replayed in"
+        f"\n[bold]{escape(opened.spec.name)}[/]: {hours} hour{'s' * (hours != 1)} replayed in"
         f" {_duration(result.seconds)}\n",
         highlight=False,
     )
@@ -86,6 +88,13 @@ def notes(result: DemoResult) -> Iterator[str]:
             f" {tenths(market.stated_gpu_seconds, 60)} GPU-minutes."
         )
         yield f"{SELLER.name} sold shares to {BUYER.name} for {dollars(market.traded_usd6)}."
+        if loan := result.end.share_loan:
+            yield (
+                f"{BORROWER.name} borrowed {dollars(loan.principal_usd6)} on shares; their income"
+                f" repaid {exact_dollars(loan.repaid_usd6)}."
+            )
+        else:
+            yield "Nothing was borrowed against shares: they had too little income to repay it."
     if result.skipped_epochs:
         yield f"Hours of the trace left out, as asked: {result.skipped_epochs}."
     yield from result.trace.notes

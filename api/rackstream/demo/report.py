@@ -16,6 +16,8 @@ from rackstream.demo.equation import Equation
 from rackstream.demo.equations import Ending
 from rackstream.demo.sales import summary_of_sales
 from rackstream.demo.scenario import DemoScenario
+from rackstream.demo.share_loan import BORROWER
+from rackstream.demo.share_loan_result import ShareLoanResult
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.domain.signing.codec import json_integer
 from rackstream.domain.telemetry.epochs import epoch_start
@@ -89,6 +91,8 @@ def print_report(result: DemoResult, output: Console) -> None:
     output.print(_waterfall_table(result))
     output.print(_loan_table(result))
     output.print(_holder_table(result))
+    if result.end.share_loan is not None:
+        output.print(_share_loan_table(result.end.share_loan))
     for table in _way_tables(result.way):
         output.print(table)
     output.print(_equation_table(result.equations))
@@ -132,6 +136,24 @@ def _loan_table(result: DemoResult) -> Table:
         ("of that claimed by the lenders", funding.loan.claimed_usd6),
         ("interest, with the two days without income", funding.loan.interest_usd6),
         ("debt after these days", funding.debt_usd6),
+    ):
+        table.add_row(what, exact_dollars(amount))
+    return table
+
+
+def _share_loan_table(loan: ShareLoanResult) -> Table:
+    table = Table(title="Loan against shares", title_justify="left", caption_justify="left")
+    table.caption = f"{BORROWER.name}'s figures under Holders include its loan wallet {loan.wallet}"
+    table.add_column("step")
+    table.add_column("time (UTC), dollars", justify="right", no_wrap=True)
+    for at, words in loan.steps:
+        table.add_row(words, hour(at)[5:])
+    table.add_section()
+    for what, amount in (
+        ("income of the loan wallet", loan.repaid_usd6 + loan.surplus_usd6),
+        ("of that interest, paid to the lender", loan.interest_usd6),
+        ("of that principal, paid to the lender", loan.repaid_usd6 - loan.interest_usd6),
+        ("of that paid to the holder", loan.surplus_usd6),
     ):
         table.add_row(what, exact_dollars(amount))
     return table
@@ -356,6 +378,7 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
         },
         **end.funding.to_json(),
         **({"market": end.market.to_json()} if end.market else {}),
+        **({"shareLoan": end.share_loan.to_json()} if end.share_loan else {}),
         "financingSteps": [{"at": at, "text": words} for at, words in scenario.financing_steps],
         "availabilityBps": total.available_gpu_seconds * 10_000 // contracted,
         "meanUtilisationBps": total.busy_gpu_seconds * 10_000 // contracted,

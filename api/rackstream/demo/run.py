@@ -40,6 +40,7 @@ from rackstream.demo.scenario import (
     ScenarioFailure,
     Snapshot,
 )
+from rackstream.demo.share_loan import LENDER, DemoShareLoan, lender_funds_usd6
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.errors import TableRefused
 from rackstream.formatting import dollars, percent
@@ -87,7 +88,7 @@ class DemoOptions:
         epochs: Maximum number of replayed epochs.
         an_hour: Average number of requests per epoch.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
-        rent_usd6: With --market, the price of any leased GPU-hour, which counts instead.
+        rent_usd6: With the market, the price of any leased GPU-hour, which counts instead.
     """
 
     trace: Path | None
@@ -172,8 +173,7 @@ def _run(
         supervisor.add(anvil)
         display.step(task, "anvil")
         postgres = Postgres(workspace.state / "postgres")
-        postgres.start()
-        supervisor.add(postgres)
+        supervisor.start(postgres)
         display.step(task, "PostgreSQL")
 
         gateway_port, upstream_port = free_ports(2)
@@ -264,7 +264,7 @@ def _open(
             on_step=_announcing(display, task),
         )
         if options.rent_usd6 is not None:
-            _fund_buyer(opened, workspace.state / "deployments")
+            _fund_market(opened, workspace.state / "deployments")
     display.step(task, f"cluster {opened.cluster_id} is Live", advance=0)
     if opened.first_epoch != anchor // EPOCH_SECONDS:
         raise ScenarioFailure(
@@ -276,14 +276,15 @@ def _open(
     return opened
 
 
-def _fund_buyer(opened: LocalCluster, records: Path) -> None:
-    """Mint the dollars for the trade on the market. Ape must be connected."""
+def _fund_market(opened: LocalCluster, records: Path) -> None:
+    """Mint the dollars for the trade and the loan against shares. Ape must be connected."""
     from rackstream.localnet.offering_setup import fund
     from rackstream.operations.deployment.record import Record
 
     assert opened.financing is not None, "the demo's cluster is offered"
-    amount = TRADED_SHARES * opened.financing.terms.price_usd6
-    fund(Record(records).system(), BUYER, amount)
+    system, price_usd6 = Record(records).system(), opened.financing.terms.price_usd6
+    fund(system, BUYER, TRADED_SHARES * price_usd6)
+    fund(system, LENDER, lender_funds_usd6(price_usd6))
 
 
 def _announcing(display: ProgressDisplay, task: TaskID) -> Callable[[str], None]:
@@ -333,11 +334,12 @@ async def _perform(
         httpx.AsyncClient(trust_env=False),
     )
     try:
-        market = None
+        market = share_loan = None
         if options.rent_usd6 is not None:
             urls = [one.url for one in stack.reporters]
             market = DemoMarket(opened, chain, deployment, trace, options.rent_usd6, http, urls)
             await market.rent(len(epochs))
+            share_loan = DemoShareLoan(opened, chain, deployment)
         replaying = display.task("replaying, hour by hour", len(epochs))
         scenario = DemoScenario(
             opened=opened,
@@ -346,6 +348,7 @@ async def _perform(
             plan=plan,
             price_usd6=options.price_usd6,
             market=market,
+            share_loan=share_loan,
             epochs=epochs,
             samples=trace.samples,
             on_epoch=lambda snapshot: display.step(replaying, _note(snapshot)),

@@ -13,7 +13,8 @@ For each epoch of the trace:
 5. The income is distributed, and the holders' part starts streaming.
 6. Until the GPUs pass the acceptance test, it is evaluated. Then escrow and lenders pay the
    supplier. From then on, the lenders' part of the income is booked.
-7. A snapshot is taken.
+7. With a market, a holder borrows against shares, or their income repays that loan.
+8. A snapshot is taken.
 
 The node can die at any time and restart from its newest checkpoint. Anything with a deadline is
 therefore in a checkpoint before the clock moves on: x402 payments, which are valid for a minute,
@@ -34,6 +35,7 @@ from functools import partial
 from rackstream.chain.contracts import ClusterShare, MetricsOracle, Stablecoin, Waterfall
 from rackstream.chain.views import RATE_SCALE, MeterReading, WaterfallState
 from rackstream.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
+from rackstream.demo.share_loan import BORROWER, DemoShareLoan
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
@@ -46,7 +48,7 @@ from rackstream.localnet.inference_customers import Charged, InferenceCustomers
 from rackstream.localnet.lease_customers import LeaseCustomers
 from rackstream.localnet.local_chain import LocalChain
 from rackstream.localnet.request_plan import RequestPlan
-from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Epoch
+from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
 
 RUN_OUT_SECONDS = 2 * 86_400
 """Longer than any stream, which takes a day rounded up to a multiple of four hours."""
@@ -84,7 +86,8 @@ class Snapshot:
         leased_usd6: Total lease payments.
         loan_due_usd6: Total interest and principal that have fallen due.
         rate_usd6_per_hour: Current stream to all holders, rounded down.
-        earned_usd6: Total earnings of each holder, in the order of `dev_accounts.HOLDERS`.
+        earned_usd6: Total earnings of each holder with its loan wallet, in the order of
+            `dev_accounts.HOLDERS`.
     """
 
     at: int
@@ -126,6 +129,7 @@ class DemoScenario:
     samples: int
     on_epoch: Callable[[Snapshot], None]
     market: DemoMarket | None = None
+    share_loan: DemoShareLoan | None = None
     snapshots: list[Snapshot] = field(default_factory=list)
     acts: list[str] = field(default_factory=list)
     receipts: Sequence[ProvenReceipt] = ()
@@ -174,6 +178,10 @@ class DemoScenario:
                 await self.market.settle(epoch)
             await self.lease_customers.distribute()
             await self._financiers.after_epoch()
+            if self.share_loan is not None:
+                await self.share_loan.collect()
+                if 2 * (number + 1) >= len(self.epochs):
+                    await self.share_loan.borrow()
             await self._look(epoch)
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
@@ -188,6 +196,8 @@ class DemoScenario:
         for step in range(RUN_OUT_STEP_SECONDS, RUN_OUT_SECONDS + 1, RUN_OUT_STEP_SECONDS):
             await self._perform_until(ended_at + step)
             await self.chain.move_to(ended_at + step)
+            if self.share_loan is not None:
+                await self.share_loan.collect()
             await self._look(None)
             on_step()
         await self._kept(partial(self.chain.move_to, ended_at + RUN_OUT_SECONDS))
@@ -200,6 +210,12 @@ class DemoScenario:
     @property
     def run_out_steps(self) -> int:
         return RUN_OUT_SECONDS // RUN_OUT_STEP_SECONDS
+
+    def wallets_of(self, holder: Account) -> list[Address]:
+        """The holder's own wallet, and its loan wallet if it has borrowed."""
+        if holder == BORROWER and self.share_loan and self.share_loan.wallet:
+            return [holder.address, self.share_loan.wallet]
+        return [holder.address]
 
     async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
         """Run `reach` and save the chain. Repeat both if the node restarted meanwhile, because it
@@ -368,7 +384,10 @@ class DemoScenario:
             self.on_epoch(snapshot)
 
     async def _earned(self, holder: Account) -> int:
-        return await self.chain.retry(lambda: self.share.earned_usd6(holder.address))
+        earned = self.share.earned_usd6
+        return sum(
+            [await self.chain.retry(partial(earned, one)) for one in self.wallets_of(holder)]
+        )
 
     async def _reading(self) -> MeterReading:
         return await self.chain.retry(lambda: self.oracle.reading(self.opened.cluster_id))

@@ -78,11 +78,14 @@ SUPPLIER, REFUSED_INVESTOR, REFUNDED_INVESTOR = _accounts(
     50, ("supplier", "Gorse Holdings", "Hazel Partners")
 )
 LENDERS = _accounts(53, ("Ivy Credit", "Juniper Bank"))
+SHARE_LENDER = Account(55, "Kestrel Lending")
+"""Lends to a holder against its shares."""
 
 KEEPER_ACCOUNT = Account(KEEPER, "keeper")
 """An account without any role, for calls that are open to everybody."""
 
 _OPERATOR = Account(OPERATOR, "operator")
+_KYC_PROVIDER = Account(KYC_PROVIDER, "KYC provider")
 
 
 def keeper() -> Signer:
@@ -93,6 +96,11 @@ def keeper() -> Signer:
 def operator() -> Signer:
     """The cluster's operator."""
     return _OPERATOR.signer
+
+
+def kyc_provider() -> Signer:
+    """The KYC provider's key."""
+    return _KYC_PROVIDER.signer
 
 
 def session_keys(count: int) -> tuple[Account, ...]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Contract
 from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction
 from rackstream.chain.views import Fees, Receipt
 from rackstream.domain.signing.signatures import Signer
@@ -95,6 +96,12 @@ class LocalChain:
         # Kept before it is sent, because the node can lose it at any time afterwards.
         self._unsaved.append(sent)
         return await self.retry(lambda: self._mined(sent))
+
+    async def call(
+        self, signer: Signer, contract: Contract, function: str, *arguments: object
+    ) -> Receipt:
+        """`send` a call of a contract's function."""
+        return await self.send(signer, contract.address, contract.encode(function, *arguments))
 
     async def checkpoint(self, blocks: int = 0) -> None:
         """Save the chain, then mine `blocks` empty blocks."""

@@ -18,7 +18,7 @@ from rackstream.chain.views import (
     StreamState,
     WaterfallState,
 )
-from rackstream.demo.equations import Ending, HolderResult, equations_of, operating_cost_usd6
+from rackstream.demo.equations import Ending, equations_of, operating_cost_usd6
 from rackstream.demo.expected_figures import EpochFigures
 from rackstream.demo.funding import Funding, LoanMovement
 from rackstream.demo.funding_equations import equations_of_offering, exact_interest
@@ -122,14 +122,13 @@ def sound() -> Ending:
     reserve = (received - cost) // 20
     holders = received - cost - TO_LENDERS - reserve
     claimed = [holders // 2, holders - holders // 2 - 1]
-    accounts, results = {}, []
+    accounts, exact = {}, {}
     for number, holder in enumerate(actors.HOLDERS):
         amount = claimed[number] if number < 2 else 0
         left = EARNED_SCALE // 2 if number < 2 else 0
         held = SUBSCRIPTIONS.get(holder, 0) * 10**6
         accounts[holder.address] = AccountState(held, 0, 0, 0, amount, left, holder.address)
-        exact = Fraction(left, EARNED_SCALE) + amount
-        results.append(HolderResult(holder.name, holder.address, held, amount, amount, 0, exact))
+        exact[holder.address] = Fraction(left, EARNED_SCALE) + amount
     balances = {
         WATERFALL: received - cost - TO_LENDERS - holders,
         SHARE: 1,
@@ -162,7 +161,8 @@ def sound() -> Ending:
         reading=MeterReading(EPOCHS[-1], 10_000, 57_600, 56_000, 18_000),
         figures=dict.fromkeys(EPOCHS, figures),
         counted=dict.fromkeys(EPOCHS, 1),
-        holders=tuple(results),
+        exact=exact,
+        holders=(),
         distributions=2,
         supply=10**12,
         balances=balances,
@@ -267,10 +267,7 @@ def _leases(end: Ending) -> Ending:
             "every figure",
         ),
         (
-            lambda end: replace(
-                end,
-                holders=(replace(end.holders[0], exact=end.holders[0].exact + 1), *end.holders[1:]),
-            ),
+            lambda end: replace(end, exact={**end.exact, actors.HOLDERS[2].address: Fraction(1)}),
             "exact model",
         ),
     ],

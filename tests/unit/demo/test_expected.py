@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.demo.expected_figures import EpochFigures, expected_figures, last_epoch
+from rackstream.demo.expected_figures import (
+    EpochFigures,
+    expected_figures,
+    last_epoch,
+    missing_gpu_seconds,
+)
+from rackstream.demo.market import leased_gpus
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.recordings.gpu_trace import Trace, read_trace
 from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace
@@ -62,3 +68,8 @@ def test_expected_figures__self_made_trace__what_reporters_compute() -> None:
             reported.busy_gpu_seconds,
             reported.billable_gpu_seconds,
         )
+
+
+def test_missing_gpu_seconds__the_synthetic_trace__has_outages_of_leased_gpus() -> None:
+    trace = self_made_trace()
+    assert all(any(missing_gpu_seconds(trace, gpus, 24)) for gpus in leased_gpus(trace, 24))

@@ -1,0 +1,29 @@
+"""Which options of `rackstream demo` select the market."""
+
+from __future__ import annotations
+
+import pytest
+from click.testing import CliRunner
+
+from rackstream.demo import run
+from rackstream.demo.command import cli
+
+
+@pytest.mark.parametrize(
+    ("line", "price_usd6", "rent_usd6"),
+    [
+        ("", 5_875_000, 2_350_000),
+        ("--market", 5_875_000, 2_350_000),
+        ("--no-market", 5_875_000, None),
+        ("--price 5.875", 5_875_000, None),
+        ("--price 0", 0, None),
+        ("--price 10 --market", 10_000_000, 4_000_000),
+    ],
+)
+def test_cli__market_and_price__only_a_price_alone_bills_busy_time(
+    monkeypatch: pytest.MonkeyPatch, line: str, price_usd6: int, rent_usd6: int | None
+) -> None:
+    asked: list[run.DemoOptions] = []
+    monkeypatch.setattr(run, "run", lambda options, *_, **__: asked.append(options))
+    assert CliRunner().invoke(cli, line.split()).exit_code == 0
+    assert [(one.price_usd6, one.rent_usd6) for one in asked] == [(price_usd6, rent_usd6)]
