@@ -66,10 +66,12 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
         return
     name = f"statement-{statement.year}-{statement.holder[:10]}.{kind}"
     files = write(statement, kind, path or Path(name))
+    interest = statement.interest_paid_usd6
+    charged = f", {exact_dollars(interest)} of interest paid" if interest else ""
     print(
         f"{statement.year} until {statement.block_at:%Y-%m-%d %H:%M %Z}:"
         f" {exact_dollars(statement.earned_usd6)} earned,"
-        f" {exact_dollars(statement.paid_usd6)} paid out\n"
+        f" {exact_dollars(statement.paid_usd6)} paid out{charged}\n"
         f"written to {' and '.join(map(str, files))}"
     )
 

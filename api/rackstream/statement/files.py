@@ -1,6 +1,6 @@
 """Writes an income statement: a workbook for people, CSV and JSON for programs.
 
-The two tables are never added, so CSV has a file for each. In the workbook, dates are dates and
+The tables are never added, so CSV has a file for each. In the workbook, dates are dates and
 amounts are numbers, which every spreadsheet shows in its own language. Text that others have chosen
 stays text, even if it begins like a formula.
 """
@@ -18,7 +18,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
-from rackstream.statement.income_statement import IncomeStatement, PaymentKind
+from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Payout
 
 if TYPE_CHECKING:
     from openpyxl.worksheet.worksheet import Worksheet
@@ -68,7 +68,7 @@ def earned_rows(statement: IncomeStatement) -> list[_Row]:
     ]
 
 
-def paid_rows(statement: IncomeStatement) -> list[_Row]:
+def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
     """The rows under PAID."""
     return [
         (
@@ -80,7 +80,7 @@ def paid_rows(statement: IncomeStatement) -> list[_Row]:
             one.paid_to,
             to_hex(one.tx_hash),
         )
-        for one in statement.paid
+        for one in payments
     ]
 
 
@@ -104,7 +104,12 @@ def to_json(statement: IncomeStatement) -> dict[str, Any]:
         },
         "paid": {
             "usd6": str(statement.paid_usd6),
-            "rows": [_object(PAID, row) for row in paid_rows(statement)],
+            "rows": [_object(PAID, row) for row in paid_rows(statement.paid)],
+        },
+        "loanWallets": list(statement.loan_wallets),
+        "interestPaid": {
+            "usd6": str(statement.interest_paid_usd6),
+            "rows": [_object(PAID, row) for row in paid_rows(statement.interest_paid)],
         },
     }
 
@@ -131,7 +136,7 @@ def kind_of(path: Path) -> str:
 
 
 def write(statement: IncomeStatement, kind: str, path: Path) -> list[Path]:
-    """Write the statement as one of KINDS. Returns the files, since CSV has two."""
+    """Write the statement as one of KINDS. Returns the files, since CSV has several."""
     if kind == "csv":
         return write_csv(statement, path)
     if kind == "json":
@@ -149,13 +154,19 @@ def write_json(statement: IncomeStatement, file: IO[str]) -> None:
 
 
 def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
-    """Write both tables beside `path`, as NAME-earned.csv and NAME-paid.csv. Returns the files."""
+    """Write the tables beside `path`: NAME-earned.csv, NAME-paid.csv and, if there is any,
+    NAME-interest-paid.csv. Returns the files.
+    """
     written = []
     for kind, columns, rows in (
         ("earned", EARNED, earned_rows(statement)),
-        ("paid", PAID, paid_rows(statement)),
+        ("paid", PAID, paid_rows(statement.paid)),
+        ("interest-paid", PAID, paid_rows(statement.interest_paid)),
     ):
         target = path.with_name(f"{path.stem}-{kind}.csv")
+        # The file of an earlier statement must not keep its rows.
+        if kind == "interest-paid" and not rows and not target.exists():
+            continue
         with target.open("w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file, lineterminator="\n")
             writer.writerow(columns)
@@ -165,7 +176,7 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
 
 
 def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
-    """Write an Excel workbook with the sheets Summary, Earned and Paid out."""
+    """Write a workbook with the sheets Summary, Earned, Paid out and, if any, Interest paid."""
     # Imported here because other formats do not need it.
     from openpyxl import Workbook
 
@@ -176,10 +187,13 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
     _fill(summary, (), _summary(statement))
     summary.column_dimensions["A"].width = 34
     summary.column_dimensions["B"].width = 52
-    for title, columns, rows in (
+    tables: list[tuple[str, Sequence[str], list[_Row]]] = [
         ("Earned", EARNED, earned_rows(statement)),
-        ("Paid out", PAID, paid_rows(statement)),
-    ):
+        ("Paid out", PAID, paid_rows(statement.paid)),
+    ]
+    if statement.interest_paid:
+        tables.append(("Interest paid", PAID, paid_rows(statement.interest_paid)))
+    for title, columns, rows in tables:
         sheet = workbook.create_sheet(title)
         _fill(sheet, columns, rows)
         sheet.freeze_panes = "A2"
@@ -209,6 +223,8 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
     yield "Holder", statement.holder
     for wallet in statement.wallets[1:]:
         yield "With the lost wallet", wallet
+    for wallet in statement.loan_wallets:
+        yield "With the loan wallet", wallet
     yield "Time zone", statement.zone
     yield "Until", until
     yield "Blockchain", f"chain {statement.chain_id}, block {statement.block}"
@@ -220,6 +236,9 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
     for kind in PaymentKind:
         if paid := sum(one.amount_usd6 for one in statement.paid if one.kind is kind):
             yield f"Paid out as {kind}", _money(paid)[0]
+    if statement.interest_paid:
+        yield ()
+        yield "Interest paid in the year (US dollars)", _money(statement.interest_paid_usd6)[0]
 
 
 def _fill(sheet: Worksheet, columns: Sequence[str], rows: Iterable[_Row]) -> None:

@@ -1,6 +1,7 @@
 """A holder's income statement for a year: what was earned, and what was paid out.
 
-Two tables that must not be added: income is earned by the second and paid when it is claimed.
+Two tables that must not be added: income is earned by the second and paid when it is claimed. A
+borrower has a third one, with the interest that it paid.
 
 Days begin at midnight of the holder's time zone. The amounts of the days are differences of the
 total earned until each midnight, rounded down to whole units as the contract does, so they add up
@@ -37,12 +38,13 @@ class MissingEvents(ChainError):
 
 
 class Source(StrEnum):
-    """Where earned income comes from: own shares, or shares whose owners have assigned their
-    income.
+    """Where earned income comes from: own shares, shares whose owners have assigned their income,
+    or own shares in a loan wallet.
     """
 
     SHARES = "shares"
     ASSIGNED = "assigned"
+    COLLATERAL = "collateral"
 
 
 class PaymentKind(StrEnum):
@@ -79,7 +81,9 @@ class EarnedDay:
 
 @dataclass(frozen=True, slots=True)
 class Payout:
-    """One payment, in 10⁻⁶ dollars. `paid_to` is the holder, or the payee that the holder chose."""
+    """One payment, in 10⁻⁶ dollars. `paid_to` is the holder, the payee that the holder chose, or
+    its loan wallet; for interest that the holder paid, the lender.
+    """
 
     at: datetime
     share: Share
@@ -98,6 +102,8 @@ class IncomeStatement:
         block_at: The time of that block.
         earned: By day, then by cluster.
         paid: In the order of their payment.
+        loan_wallets: The loan wallets that ever held its shares.
+        interest_paid: What it paid on loans against shares, in the same order.
     """
 
     holder: Address
@@ -109,6 +115,8 @@ class IncomeStatement:
     block_at: datetime
     earned: Sequence[EarnedDay]
     paid: Sequence[Payout]
+    loan_wallets: Sequence[Address] = ()
+    interest_paid: Sequence[Payout] = ()
 
     @property
     def earned_usd6(self) -> int:
@@ -117,6 +125,10 @@ class IncomeStatement:
     @property
     def paid_usd6(self) -> int:
         return sum(one.amount_usd6 for one in self.paid)
+
+    @property
+    def interest_paid_usd6(self) -> int:
+        return sum(one.amount_usd6 for one in self.interest_paid)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,10 +2,11 @@
 
 1. Find the shares that the holder ever had, or whose income was assigned to it.
 2. For each one, replay the events that change its income stream or the holder's part of it, and
-   note what had been earned at each midnight (`domain/revenue/earned_income.py`).
+   note what had been earned at each midnight (`domain/revenue/earned_income.py`). Shares in
+   the holder's loan wallets are its own.
 3. Compare the result with what the share contract itself reports. A node that lacks old events is
    found that way.
-4. List the payments, with those of loans (`loans.py`).
+4. List the payments, with those of loans (`loans.py`, `share_loans.py`).
 
 All contract state is read as of one block, so no archive node is needed.
 """
@@ -13,6 +14,7 @@ All contract state is read as of one block, so no archive node is needed.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
@@ -21,6 +23,7 @@ from rackstream.chain.contracts import CapitalProceeds, ClusterRegistry, Cluster
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.finance_contracts import offering_record
+from rackstream.chain.share_loans import ShareLoanId, ShareLoans
 from rackstream.chain.share_market import share_market_in
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
@@ -40,6 +43,7 @@ from rackstream.statement.income_statement import (
     days_of,
 )
 from rackstream.statement.loans import LoanPayouts
+from rackstream.statement.share_loans import ShareLoanPayments
 from rackstream.types import Address, ClusterId, Digest
 
 _EVENTS: Final = (
@@ -51,6 +55,18 @@ _EVENTS: Final = (
     "AssignedIncomeClaimed",
 )
 _PARALLEL: Final = 8
+
+
+@dataclass(frozen=True, slots=True)
+class _HolderWallets:
+    """A holder's wallets in one share, each with the lost wallets that it has replaced."""
+
+    own: set[Address]
+    collateral: set[Address]
+
+    @property
+    def family(self) -> set[Address]:
+        return self.own | self.collateral
 
 
 class StatementReader(EventReader):
@@ -76,24 +92,39 @@ class StatementReader(EventReader):
         to = await self._client.block()
         shares = await self._shares_of(holder, to)
         wallets, earned, paid = {holder}, list[EarnedDay](), list[Payout]()
+        loan_wallets, interest = list[Address](), list[Payout]()
+        pledged = None
+        if self._deployment.find(ShareLoans.ABI) is not None:
+            pledged = ShareLoanPayments(self._client, self._deployment, year, to.number)
         for share in shares:
-            history = _History(share, holder, year)
             contract = ClusterShare(self._client, share.address)
             events = await self._events(contract, _EVENTS, self._start, to.number)
-            family = _wallets_of(holder, events)
-            wallets |= family
+            own = _wallets_of(holder, events)
+            wallets |= own
+            borrowed = await _loans_of(pledged, share, own, events) if pledged else {}
+            loan_wallets += borrowed
+            held = _HolderWallets(own, _collateral_of(borrowed, events) - own)
+            history, family = _History(share, held, year), held.family
             await self._replay(history, family, events, to)
             try:
-                await self._compare(contract, history, family, events, to)
+                await self._compare(contract, history, held, events, to)
             except MissingEvents:
                 # While Anvil mines a block, it answers for the one before with the new one's time.
-                await self._compare(contract, history, family, events, to)
+                await self._compare(contract, history, held, events, to)
             earned += history.days()
             paid += await self._payments(share, family, events, year, to)
+            for loan in borrowed.values():
+                assert pledged is not None, "it has found the loan"
+                sales, charged = await pledged.of_borrower(loan)
+                paid += sales
+                interest += charged
         loans = list[list[Payout]]()
         if offering_record(self._deployment) is not None:
             lent = LoanPayouts(self._client, self._deployment, to.number)
             loans = [payouts async for payouts in lent.of(wallets, year)]
+        if pledged is not None:
+            received = [await pledged.of_lender(wallet) for wallet in sorted(wallets)]
+            loans += (payouts for payouts in received if payouts is not None)
         if not shares and not loans:
             raise NotFound(f"{holder} never had shares or income here", value=holder)
         paid += (one for payouts in loans for one in payouts)
@@ -107,6 +138,8 @@ class StatementReader(EventReader):
             block_at=year.time(to.time),
             earned=sorted(earned, key=lambda one: (one.day, one.share.cluster_id)),
             paid=sorted(paid, key=lambda one: one.at),
+            loan_wallets=loan_wallets,
+            interest_paid=sorted(interest, key=lambda one: one.at),
         )
 
     async def _shares_of(self, holder: Address, to: Block) -> list[Share]:
@@ -160,7 +193,7 @@ class StatementReader(EventReader):
         await map_concurrently(self._block_time, sorted(blocks), _PARALLEL)
         for event in relevant:
             history.advance(await self._block_time(event.log.block_number))
-            history.apply(event, family)
+            history.apply(event)
         history.advance(to.time)
         history.finish()
 
@@ -168,15 +201,16 @@ class StatementReader(EventReader):
         self,
         share: ClusterShare,
         history: _History,
-        family: set[Address],
+        wallets: _HolderWallets,
         events: Iterable[DecodedEvent],
         to: Block,
     ) -> None:
         """Raise MissingEvents if the share contract itself reports another income."""
-        own = assigned = 0
+        totals, family = dict.fromkeys(Source, 0), wallets.family
         for wallet in family:
             account = await share.account_state(wallet, block=to.number)
-            own += (account.claimed_usd6 << INDEX_BITS) + account.earned
+            source = Source.SHARES if wallet in wallets.own else Source.COLLATERAL
+            totals[source] += (account.claimed_usd6 << INDEX_BITS) + account.earned
         interests = {
             (event.fields["owner"], event.fields["payee"])
             for event in events
@@ -184,8 +218,8 @@ class StatementReader(EventReader):
         }
         for owner, payee in interests:
             interest = await share.interest_state(owner, payee, block=to.number)
-            assigned += (interest.claimed_usd6 << INDEX_BITS) + interest.earned
-        for source, reported in ((Source.SHARES, own), (Source.ASSIGNED, assigned)):
+            totals[Source.ASSIGNED] += (interest.claimed_usd6 << INDEX_BITS) + interest.earned
+        for source, reported in totals.items():
             computed = history.earned(source)
             if computed != reported:
                 cluster = f"cluster {history.share.cluster_id}"
@@ -242,8 +276,13 @@ class StatementReader(EventReader):
 class _History:
     """One share's income stream, and the holder's part of it. `advance` before each event."""
 
-    def __init__(self, share: Share, holder: Address, year: Year) -> None:
+    def __init__(self, share: Share, wallets: _HolderWallets, year: Year) -> None:
         self.share = share
+        self._family = wallets.family
+        self._sources = {
+            **dict.fromkeys(wallets.own, Source.SHARES),
+            **dict.fromkeys(wallets.collateral, Source.COLLATERAL),
+        }
         self._year = year
         self._midnights = [year.begin_of(day) for day in year.days()]
         self._index = IncomeIndex()
@@ -272,7 +311,7 @@ class _History:
         for source, income in self._incomes.items():
             self._totals[source].append(income.until(index) >> INDEX_BITS)
 
-    def apply(self, event: DecodedEvent, family: set[Address]) -> None:
+    def apply(self, event: DecodedEvent) -> None:
         """Apply an event for which `_changes_income` is true."""
         fields, now = event.fields, self._now
         # Read before the supply changes: the remainder that moves the index then belongs to those
@@ -284,34 +323,32 @@ class _History:
             sender, receiver, units = fields["from"], fields["to"], fields["value"]
             if NOBODY in (sender, receiver) and sender != receiver:
                 self._index.change_supply(now, units if sender == NOBODY else -units)
-            change = units * ((receiver in family) - (sender in family))
-            self._incomes[Source.SHARES].change(index, change)
+            self._change(index, receiver, units)
+            self._change(index, sender, -units)
         elif event.name == "HolderRecovered":
             # The replacement's assignments have events of their own.
             lost = [(owner, taker) for owner, taker in self._assigned if owner == fields["lost"]]
             for owner, taker in lost:
-                self._assign(index, family, owner, taker, self._assigned[owner, taker][0], 0)
+                self._assign(index, owner, taker, self._assigned[owner, taker][0], 0)
         else:
             self._assign(
-                index, family,
-                fields["owner"], fields["taker"], fields["payee"], fields["assigned"],
-            )  # fmt: skip
+                index, fields["owner"], fields["taker"], fields["payee"], fields["assigned"]
+            )
+
+    def _change(self, index: int, wallet: Address, units: int) -> None:
+        """Let `units` more earn for a wallet, if it is the holder's."""
+        if source := self._sources.get(wallet):
+            self._incomes[source].change(index, units)
 
     def _assign(
-        self,
-        index: int,
-        family: set[Address],
-        owner: Address,
-        taker: Address,
-        payee: Address,
-        units: int,
+        self, index: int, owner: Address, taker: Address, payee: Address, units: int
     ) -> None:
         """Of what `owner` has encumbered to `taker`, let `units` earn for `payee`."""
         _, before = self._assigned.pop((owner, taker), (payee, 0))
         if units:
             self._assigned[owner, taker] = payee, units
-        self._incomes[Source.SHARES].change(index, (before - units) * (owner in family))
-        self._incomes[Source.ASSIGNED].change(index, (units - before) * (payee in family))
+        self._change(index, owner, before - units)
+        self._incomes[Source.ASSIGNED].change(index, (units - before) * (payee in self._family))
 
     def earned(self, source: Source) -> int:
         """All income so far, in 2⁻⁷² × 10⁻⁶ dollars."""
@@ -343,6 +380,25 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
         if replacement in family:
             family.add(lost)
     return family
+
+
+async def _loans_of(
+    payments: ShareLoanPayments, share: Share, own: set[Address], events: Iterable[DecodedEvent]
+) -> dict[Address, ShareLoanId]:
+    """The loan wallets of `own` that ever received shares, with their loans."""
+    receivers = {event.fields["to"] for event in events if event.name == "Transfer"}
+    loans = [ShareLoanId(share.cluster_id, borrower) for borrower in sorted(own)]
+    by_wallet = {await payments.wallet_of(loan): loan for loan in loans}
+    return {wallet: loan for wallet, loan in by_wallet.items() if wallet in receivers}
+
+
+def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
+    """The wallets whose income the loan wallets have. If one was replaced in a recovery, its income
+    is in its replacement's statement.
+    """
+    lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
+    kept = [wallet for wallet in loan_wallets if wallet not in lost]
+    return {one for wallet in kept for one in _wallets_of(wallet, events)}
 
 
 def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:

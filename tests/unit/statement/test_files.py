@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+from dataclasses import replace
 from datetime import date, datetime
 from itertools import pairwise
 from pathlib import Path
@@ -14,7 +15,7 @@ import pytest
 from openpyxl import load_workbook
 
 from rackstream.errors import Malformed, OutOfRange
-from rackstream.statement.files import write_csv, write_json, write_workbook
+from rackstream.statement.files import to_json, write_csv, write_json, write_workbook
 from rackstream.statement.income_statement import (
     EarnedDay,
     IncomeStatement,
@@ -98,6 +99,23 @@ def test_write_json__amounts__are_exact_texts() -> None:
     assert content["earned"]["usd6"] == "1000000001500001"
     assert content["earned"]["rows"][1]["usd"] == "1000000000.000000"
     assert content["paid"]["rows"][0]["cluster"] == 7
+
+
+def test_write__interest_paid__is_a_table_of_its_own(tmp_path: Path) -> None:
+    interest = replace(STATEMENT.paid[0], kind=PaymentKind.LOAN_INTEREST, amount_usd6=250_000)
+    statement = replace(STATEMENT, loan_wallets=[LOST], interest_paid=[interest])
+    content = to_json(statement)
+    assert content["paid"] == to_json(STATEMENT)["paid"]
+    assert (content["interestPaid"]["usd6"], content["loanWallets"]) == ("250000", [LOST])
+
+    write_workbook(statement, tmp_path / "mine.xlsx")
+    assert load_workbook(tmp_path / "mine.xlsx")["Interest paid"]["E2"].value == 0.25
+
+    *_, third = write_csv(statement, tmp_path / "mine.csv")
+    assert third.name == "mine-interest-paid.csv"
+    assert "loan interest,0.250000" in third.read_text()
+    write_csv(STATEMENT, tmp_path / "mine.csv")
+    assert "loan interest" not in third.read_text()
 
 
 def test_days_of__year_with_summer_time__days_follow_the_clock_and_add_up() -> None:

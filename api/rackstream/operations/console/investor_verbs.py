@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import builtins
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import wraps
 from itertools import islice
@@ -18,11 +18,14 @@ from typing import Final, ParamSpec
 
 import click
 from rich.console import Console
+from rich.table import Table
 
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.errors import NotFound, UnknownCluster
 from rackstream.formatting import dollars, percent, shares, units
+from rackstream.market.share_loans.loan_positions import LoanPosition
+from rackstream.market.share_loans.loan_wording import describe_phase
 from rackstream.operations import sweeps
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.console import payment_trace, revenue_audit, statements, views
@@ -150,10 +153,16 @@ class InvestorConsole:
     def portfolio(self, who: object = None) -> None:
         """An account's shares, and its earned, claimed and claimable income."""
         owner = address_of(who)
-        holdings = views.read_portfolio(open_record(self._directory), owner)
-        if not holdings:
+        record = open_record(self._directory)
+        holdings, loans = views.read_portfolio(record, owner), views.read_collateral(record, owner)
+        if holdings:
+            self._print_holdings(owner, holdings)
+        if loans:
+            self._output.print(_collateral_table(loans))
+        if not holdings and not loans:
             self._output.print(f"{owner} has no shares and no income on this chain.")
-            return
+
+    def _print_holdings(self, owner: str, holdings: Sequence[views.Holding]) -> None:
         table = table_of(f"Portfolio of {owner}", "cluster", "share")
         numbers(table, "shares", "of supply", "earned", "claimed", "claimable", "a day")
         for holding in holdings:
@@ -388,6 +397,21 @@ def _kwh(watt_hours: int) -> str:
 
 def _hour(timestamp: int) -> str:
     return f"{datetime.fromtimestamp(timestamp, UTC):%Y-%m-%d %H:%M}"
+
+
+def _collateral_table(loans: Sequence[LoanPosition]) -> Table:
+    table = table_of("Shares in loan wallets", "cluster")
+    numbers(table, "shares", "debt", "income to collect")
+    table.add_column("state", overflow="fold")
+    for one in loans:
+        table.add_row(
+            str(one.history.id.cluster_id),
+            shares(one.shares),
+            money(one.debt_usd6),
+            money(one.uncollected_usd6),
+            describe_phase(one),
+        )
+    return table
 
 
 def _shares_held(holding: views.Holding) -> str:

@@ -28,16 +28,21 @@ def read(record: Record, owner: Address, year: int, zone: str) -> IncomeStatemen
 
 
 def table(statement: IncomeStatement) -> Table:
-    """The months in which something was earned or paid out."""
-    earned, paid = Counter[int](), Counter[int]()
+    """The months in which something was earned or paid."""
+    earned, paid, interest = Counter[int](), Counter[int](), Counter[int]()
     for day in statement.earned:
         earned[day.day.month] += day.amount_usd6
-    for payout in statement.paid:
-        paid[payout.at.month] += payout.amount_usd6
+    for months, payments in ((paid, statement.paid), (interest, statement.interest_paid)):
+        for payment in payments:
+            months[payment.at.month] += payment.amount_usd6
+    columns = {"earned": earned, "paid out": paid}
+    if interest:
+        columns["interest paid"] = interest
     shown = table_of(f"Income of {statement.holder}", f"month ({statement.zone})")
-    numbers(shown, "earned", "paid out")
-    for month in sorted(earned.keys() | paid.keys()):
-        shown.add_row(f"{statement.year}-{month:02}", money(earned[month]), money(paid[month]))
+    numbers(shown, *columns)
+    for month in sorted({*earned, *paid, *interest}):
+        amounts = (money(one[month]) for one in columns.values())
+        shown.add_row(f"{statement.year}-{month:02}", *amounts)
     shown.add_section()
-    shown.add_row(str(statement.year), money(statement.earned_usd6), money(statement.paid_usd6))
+    shown.add_row(str(statement.year), *(money(one.total()) for one in columns.values()))
     return shown

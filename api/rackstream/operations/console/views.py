@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from ape import chain
 from ape.contracts import ContractInstance
 
+from rackstream.chain.client import ChainClient
 from rackstream.chain.views import (
     EARNED_SCALE,
     RATE_SCALE,
@@ -23,12 +24,13 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.formatting import SECONDS_A_DAY
+from rackstream.market.share_loans.loan_positions import ChainMoment, LoanPosition, ShareLoanReader
 from rackstream.operations.clusters import ZERO_ADDRESS, require_cluster
-from rackstream.operations.deployment.network import newest_time
+from rackstream.operations.deployment.network import newest_time, query_chain
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import System
 from rackstream.operations.events import PastEvent, in_transaction, newest_first
-from rackstream.types import Epoch
+from rackstream.types import Address, Epoch
 
 NOW = "pending"
 
@@ -212,6 +214,31 @@ def read_portfolio(record: Record, owner: str) -> list[Holding]:
             )
         )
     return holdings
+
+
+def read_collateral(record: Record, owner: str) -> list[LoanPosition]:
+    """The loans of `owner`, or of lost wallets that it has replaced, with debt, shares or money
+    left."""
+
+    async def read(client: ChainClient) -> list[LoanPosition]:
+        reader, moment = ShareLoanReader(client, record.deployment), await ChainMoment.next(client)
+        loans = await reader.loans_of(await reader.book(moment.block), Address(owner), moment.at)
+        return await reader.positions(loans, moment)
+
+    positions = query_chain(record.chain_id, read, origin=record.deployment.origin)
+    return [
+        one
+        for one in sorted(positions, key=lambda one: one.history.id)
+        if (one.debt_usd6 or one.shares or one.uncollected_usd6)
+        and (one.holder or _last_successor(record.system(), *one.history.id)) == owner
+    ]
+
+
+def _last_successor(system: System, cluster_id: int, wallet: str) -> str:
+    share = system.share_at(str(system.registry.cluster(cluster_id).share))
+    while (successor := str(share.successorOf(wallet))) != ZERO_ADDRESS:
+        wallet = successor
+    return wallet
 
 
 @dataclass(frozen=True)

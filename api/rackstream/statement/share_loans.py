@@ -1,0 +1,152 @@
+"""Reads the payments of loans against shares, for a borrower and for a lender.
+
+- A repayment's event names its interest and its principal. A debt that the lender forgave has the
+  same event, but is no payment, and is left out.
+- A payment that the stablecoin refused is the borrower's at once, and the lender's when it arrives.
+- Each loan's principal, and what is owed to a lender, must equal the contract's figures.
+
+The income of a loan wallet is in the share's events, which `reader.py` reads.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry, ClusterShare, DecodedEvent, Stablecoin
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.event_reader import EventReader, position_of
+from rackstream.chain.share_loans import RepaymentSource, ShareLoanId, ShareLoans
+from rackstream.domain.signing.eip712 import address_word, word
+from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
+from rackstream.types import Address, ClusterId, Digest
+
+_INTEREST, _PRINCIPAL = "interestUsd6", "principalUsd6"
+_PARTS: Final = {PaymentKind.LOAN_INTEREST: _INTEREST, PaymentKind.LOAN_PRINCIPAL: _PRINCIPAL}
+
+
+class ShareLoanPayments(EventReader):
+    """Reads the payments of `year` until block `to`, on a deployment with ShareLoans.
+
+    Readings raise MissingEvents, Unavailable or ChainError.
+    """
+
+    def __init__(self, client: ChainClient, deployment: Deployment, year: Year, to: int) -> None:
+        super().__init__(client)
+        record = deployment.find(ShareLoans.ABI)
+        assert record is not None, "the caller has checked the deployment"
+        self._loans = ShareLoans(client, record.address)
+        self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._stablecoin = Stablecoin(client, deployment.stablecoin_address())
+        self._start, self._to, self._year = record.block, to, year
+        self._shares: dict[ClusterId, Share] = {}
+
+    async def wallet_of(self, loan: ShareLoanId) -> Address:
+        return await self._loans.wallet_of(loan, block=self._to)
+
+    async def of_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
+        """The sales of its collateral, and the interest that it paid."""
+        sales, interest = list[Payout](), list[Payout]()
+        share, wallet = await self._share(loan.cluster_id), await self.wallet_of(loan)
+        for event in await self._events_of(loan):
+            fields = event.fields
+            if event.name == "Sold":
+                sales += await self._row(
+                    event, share, PaymentKind.SALE, fields["amountUsd6"], wallet
+                )
+            elif event.name == "Repaid" and not await self._is_forgiven(event):
+                kind = PaymentKind.LOAN_INTEREST
+                interest += await self._row(event, share, kind, fields[_INTEREST], fields["lender"])
+        return sales, interest
+
+    async def of_lender(self, lender: Address) -> list[Payout] | None:
+        """The interest and principal that it received; None if it never had a loan."""
+        me, span = address_word(lender), (self._start, self._to)
+        own = await self._events(
+            self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me
+        )
+        for loan in {ShareLoanId(one.fields["clusterId"], one.fields["borrower"]) for one in own}:
+            await self._events_of(loan)
+        late = await self._events(self._loans, ("PaymentDeferred", "OwedPaid"), *span, me)
+        deferrals = {position_of(one) for one in late if one.name == "PaymentDeferred"}
+        payouts, waiting = list[Payout](), list[DecodedEvent]()
+        for event in sorted(own + late, key=position_of):
+            block, index = position_of(event)
+            if event.name == "OwedPaid":
+                for repayment in waiting:
+                    payouts += await self._received(repayment, event)
+                waiting.clear()
+            elif event.name == "Repaid" and (block, index + 1) in deferrals:
+                waiting.append(event)
+            elif event.name == "Repaid" and not await self._is_forgiven(event):
+                payouts += await self._received(event, event)
+        computed = sum(one.fields[part] for one in waiting for part in _PARTS.values())
+        reported = await self._loans.read("owedUsd6", lender, block=self._to)
+        if computed != reported:
+            raise MissingEvents(f"lender {lender}", "deferred payments", computed, reported)
+        return payouts if own else None
+
+    async def _events_of(self, loan: ShareLoanId) -> list[DecodedEvent]:
+        """A borrower's loans, repayments and sales in a cluster, checked against its principal."""
+        events = await self._events(
+            self._loans, ("Borrowed", "Repaid", "Sold"), self._start, self._to,
+            word(loan.cluster_id), address_word(loan.borrower),
+        )  # fmt: skip
+        computed = sum(one.fields["amountUsd6"] for one in events if one.name == "Borrowed")
+        computed -= sum(one.fields[_PRINCIPAL] for one in events if one.name == "Repaid")
+        reported = (await self._loans.loan_of(loan, block=self._to)).principal_usd6
+        if computed != reported:
+            subject = f"the loan of {loan.borrower} in cluster {loan.cluster_id}"
+            raise MissingEvents(subject, "principal", computed, reported)
+        return events
+
+    async def _is_forgiven(self, repaid: DecodedEvent) -> bool:
+        """Whether the lender itself called `repay`. The event does not name the payer, but no
+        transfer or deferral follows it then.
+
+        A lender that buys collateral or refinances its own loan pays by set-off, which counts.
+        """
+        fields, log = repaid.fields, repaid.log
+        if fields["source"] != RepaymentSource.PAYMENT:
+            return False
+        block, lender = log.block_number, fields["lender"]
+        events = await self._events(self._loans, ("Repaid", "PaymentDeferred"), block, block)
+        events += await self._events(
+            self._stablecoin, ("Transfer",), block, block, None, address_word(lender)
+        )
+        later = [
+            one for one in events if one.log.tx_hash == log.tx_hash and one.log.index > log.index
+        ]
+        following = min(later, key=position_of, default=None)
+        if following is None or following.name == "Repaid":
+            return True
+        amount = following.fields["value" if following.name == "Transfer" else "amountUsd6"]
+        return bool(amount != fields[_INTEREST] + fields[_PRINCIPAL])
+
+    async def _received(self, repaid: DecodedEvent, paid_by: DecodedEvent) -> list[Payout]:
+        fields = repaid.fields
+        share = await self._share(fields["clusterId"])
+        return [
+            row
+            for kind, part in _PARTS.items()
+            for row in await self._row(paid_by, share, kind, fields[part], fields["lender"])
+        ]
+
+    async def _row(
+        self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
+    ) -> list[Payout]:
+        """The payment, unless it is zero or of another year."""
+        at = event.log.time or await self._block_time(event.log.block_number)
+        if not amount_usd6 or not self._year.contains(at):
+            return []
+        return [
+            Payout(self._year.time(at), share, kind, amount_usd6, to, Digest(event.log.tx_hash))
+        ]
+
+    async def _share(self, cluster_id: ClusterId) -> Share:
+        if cluster_id not in self._shares:
+            address = (await self._registry.cluster(cluster_id, block=self._to)).share
+            assert address is not None, "a loan is against a share"
+            symbol = await ClusterShare(self._client, address).symbol()
+            self._shares[cluster_id] = Share(cluster_id, symbol, address)
+        return self._shares[cluster_id]
