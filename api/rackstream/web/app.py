@@ -23,6 +23,8 @@ from rackstream.web.pages import create_pages
 from rackstream.web.readings import ChainReader
 from rackstream.web.rest.api import ApiPaths, create_api
 from rackstream.web.rest.event_streams import EventStreams
+from rackstream.web.share_loans import loan_pages, loan_routes
+from rackstream.web.share_loans.loan_readings import ShareLoanReadings
 from rackstream.web.statements import StatementDesk
 
 
@@ -77,11 +79,19 @@ def create_app(
     app.router.lifespan_context = lifespan
     app.state.index = index
     app.state.nodes = NodeStateReader(reporter_urls) if reporter_urls else None
-    for router in (index_pages, market_pages.router, trade_routes.router):
+    for router in (
+        index_pages,
+        market_pages.router,
+        trade_routes.router,
+        loan_pages.router,
+        loan_routes.router,
+    ):
         app.include_router(router)
     api = create_api(
         reader, streams, finance, cors_origins, None if index is None else index.queries
     )
-    app.state.market = api.state.market = MarketDesk(client, deployment)
+    app.state.market = api.state.market = market = MarketDesk(client, deployment)
+    loans = ShareLoanReadings(client, deployment, market.offer_reader)
+    app.state.share_loans = api.state.share_loans = loans
     app.add_middleware(ApiPaths, api=api)
     return app

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime
 from functools import partial
 from hashlib import sha256
@@ -23,6 +24,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import offering_record
 from rackstream.chain.networks import network_name
+from rackstream.chain.share_loans import ShareLoans
 from rackstream.chain.share_market import ShareMarket
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
@@ -38,6 +40,8 @@ from rackstream.errors import (
     UnknownCluster,
     WrongChain,
 )
+from rackstream.market.share_loans.loan_wording import describe_event, describe_phase
+from rackstream.market.trade_wording import share_count
 from rackstream.service.web.problems import status_of
 from rackstream.service.web.request_log import RequestLog
 from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone
@@ -53,6 +57,7 @@ from rackstream.web.node_states import NodeState, NodeStateReader
 from rackstream.web.offering_figures import multiple
 from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tasks
 from rackstream.web.readings import BlockReader, ChainReader
+from rackstream.web.share_loans.loan_readings import share_loans_of
 from rackstream.web.statements import MEDIA_TYPES, StatementDesk
 
 _log = structlog.get_logger("rackstream.web")
@@ -103,7 +108,12 @@ class Site:
             trim_blocks=True,
             lstrip_blocks=True,
         )
-        self._templates.filters |= wording.FILTERS | {"multiple": multiple}
+        self._templates.filters |= wording.FILTERS | {
+            "multiple": multiple,
+            "share_count": share_count,
+            "loan_event": describe_event,
+            "loan_phase": describe_phase,
+        }
         offering = offering_record(deployment)
         self._templates.globals |= {
             "charts": charts,
@@ -112,6 +122,7 @@ class Site:
             "contracts": {name: one.address for name, one in deployment.contracts.items()},
             "offering_address": None if offering is None else offering.address,
             "has_market": deployment.find(ShareMarket.ABI) is not None,
+            "has_share_loans": deployment.find(ShareLoans.ABI) is not None,
             "statuses": ClusterStatus,
             "version": _digest_of_assets(),
         }
@@ -263,13 +274,20 @@ async def get_portfolio(request: Request, address: str, since: str = "0") -> Res
     owner = parse_address(address, "address")
     is_block = since.isascii() and since.isdecimal() and len(since) <= 20
     reading = await site.reader.since(int(since) if is_block else 0)
-    portfolio = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
+    holdings, borrowed = await asyncio.gather(
+        reading.holdings(owner), share_loans_of(request).unsettled_in_time(reading.block, owner)
+    )
+    portfolio = portfolio_page(owner, holdings, reading.block.time)
     if not portfolio.rows:
         investments = await account_investments(site.finance, reading, owner)
         # A renewed page can have lost its only subscription.
-        if investments or since != "0":
+        if investments or borrowed is None or borrowed or since != "0":
             return site.page(
-                "investments.html", reading=reading, owner=owner, investments=investments
+                "investments.html",
+                reading=reading,
+                owner=owner,
+                investments=investments,
+                borrowed=borrowed,
             )
         raise NoHoldings(f"{owner} has no shares", value=owner)
     history = await account_history(queries_of(request), owner)
@@ -281,6 +299,7 @@ async def get_portfolio(request: Request, address: str, since: str = "0") -> Res
         index_block=None if history is None else history.block,
         chart=_chart_of(portfolio.claimable),
         owner=owner,
+        borrowed=borrowed,
         investments=await investments_in_time(site.finance, reading, owner),
     )
 

@@ -32,7 +32,7 @@ class MarketDesk:
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
         self._client = client
         self._deployment = deployment
-        self._offers = ShareOfferReader(client, deployment)
+        self.offer_reader = ShareOfferReader(client, deployment)
         self._leases = LeaseReader(client, deployment)
         self._new_leases = NewLeaseReader(client, deployment)
         self.offers = SharedByKey(self._read_offers, _BLOCKS_KEPT).get
@@ -43,7 +43,7 @@ class MarketDesk:
 
     def planner(self) -> TradePlanner:
         """Raises NotFound without a ShareMarket."""
-        return TradePlanner(self._client, self._deployment, self._offers)
+        return TradePlanner(self._client, self._deployment, self.offer_reader)
 
     async def trades(
         self, block: Block, cluster_id: int, limit: int, before: int | None = None
@@ -62,11 +62,11 @@ class MarketDesk:
         return [one for one in found if one.overlaps(range(lease.from_epoch, lease.until_epoch))]
 
     async def _read_offers(self, block: Block) -> list[CoveredOffer]:
-        return await self._offers.book(block.number, block.time)
+        return await self.offer_reader.book(block.number, block.time)
 
     async def _read_trades(self, key: tuple[Block, int, int, int | None]) -> list[ShareTrade]:
         block, cluster_id, limit, before = key
-        return await self._offers.trades(cluster_id, block.number, limit, before)
+        return await self.offer_reader.trades(cluster_id, block.number, limit, before)
 
     async def _read_leases(self, block: Block) -> LeaseBook:
         return await self._leases.book(block.number)

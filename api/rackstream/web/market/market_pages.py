@@ -14,13 +14,9 @@ from rackstream.formatting import add_up_in_cents
 from rackstream.market.plans import DEFAULT_HOURS, MAX_HOURS
 from rackstream.market.price_index import METHOD, gpu_prices
 from rackstream.market.share_offers import best_price, of_cluster
-from rackstream.web.figures import ClusterPage
 from rackstream.web.market.market_desk import market_of
-from rackstream.web.pages import Site
-from rackstream.web.readings import BlockReader
-
-ROWS: Final = 50
-"""Of a list that strangers can make long. The API has all rows."""
+from rackstream.web.market.page_requests import ROWS, cluster_page, open_site, parse_number
+from rackstream.web.share_loans.loan_readings import share_loans_of
 
 TRADES: Final = 20
 
@@ -31,23 +27,28 @@ _get = partial(router.api_route, methods=["GET", "HEAD"])
 @_get("/market")
 async def get_market(request: Request) -> Response:
     """The clusters whose shares are on offer, GPUs to rent, and what GPUs cost."""
-    site, reading = await _open(request)
+    site, reading = await open_site(request)
     desk, block = market_of(request), reading.block
     books = [
         (cluster_id, list(offers))
         for cluster_id, offers in groupby(await desk.offers(block), lambda o: o.terms.cluster_id)
     ]
+    loans = share_loans_of(request)
     return site.page(
         "market.html",
         reading=reading,
         books=[
             (
-                await _cluster(reading, cluster_id),
+                await cluster_page(reading, cluster_id),
                 len(book),
                 best_price(book, is_sale=True),
                 best_price(book, is_sale=False),
             )
             for cluster_id, book in books
+        ],
+        collateral=await loans.for_sale(block, ROWS),
+        lending=[
+            (await cluster_page(reading, one.cluster_id), one) for one in await loans.lending(block)
         ],
         rentals=(await desk.leases(block)).open_offers(block.time)[:ROWS],
         prices=gpu_prices(await desk.new_leases(block)),
@@ -58,13 +59,14 @@ async def get_market(request: Request) -> Response:
 @_get("/cluster/{cluster_id}/market")
 async def get_cluster_market(request: Request, cluster_id: str) -> Response:
     """A cluster's offers and trades, with the forms to buy and sell."""
-    site, reading = await _open(request)
-    desk, number = market_of(request), _number(cluster_id)
+    site, reading = await open_site(request)
+    desk, number = market_of(request), parse_number(cluster_id)
     return site.page(
         "cluster_market.html",
         reading=reading,
-        cluster=await _cluster(reading, number),
+        cluster=await cluster_page(reading, number),
         book=of_cluster(await desk.offers(reading.block), number),
+        collateral=await share_loans_of(request).for_sale(reading.block, ROWS, number),
         trades=await desk.trades(reading.block, number, TRADES),
         rows=ROWS,
         default_hours=DEFAULT_HOURS,
@@ -76,7 +78,7 @@ async def get_cluster_market(request: Request, cluster_id: str) -> Response:
 async def get_account_market(request: Request, address: str) -> Response:
     """An account's leases and its open offers."""
     owner = parse_address(address, "address")
-    site, reading = await _open(request)
+    site, reading = await open_site(request)
     desk = market_of(request)
     return site.page(
         "account_market.html",
@@ -90,10 +92,10 @@ async def get_account_market(request: Request, address: str) -> Response:
 @_get("/lease/{lease_id}")
 async def get_lease(request: Request, lease_id: str) -> Response:
     """A lease: where its rent went, and each refund."""
-    site, reading = await _open(request)
+    site, reading = await open_site(request)
     desk = market_of(request)
     book = await desk.leases(reading.block)
-    lease = book.leases.get(_number(lease_id))
+    lease = book.leases.get(parse_number(lease_id))
     if lease is None:
         raise HTTPException(404)
     refunded, earned, held = add_up_in_cents(
@@ -108,22 +110,6 @@ async def get_lease(request: Request, lease_id: str) -> Response:
         held_usd6=held,
         posted=book.offers[lease.offer_id],
         owed_usd6=book.owed_usd6.get(lease.holder, 0),
-        cluster=await _cluster(reading, lease.cluster_id),
+        cluster=await cluster_page(reading, lease.cluster_id),
         curtailments=await desk.curtailments(reading.block, lease),
     )
-
-
-async def _open(request: Request) -> tuple[Site, BlockReader]:
-    """A page that has sent a transaction asks for the figures `since` its block."""
-    site: Site = request.app.state.site
-    return site, await site.reader.since(_number(request.query_params.get("since", "0")))
-
-
-async def _cluster(reading: BlockReader, cluster_id: int) -> ClusterPage:
-    return ClusterPage(await reading.cluster(cluster_id), reading.block.time)
-
-
-def _number(text: str) -> int:
-    if not (text.isascii() and text.isdecimal() and len(text) <= 20):
-        raise HTTPException(404)
-    return int(text)

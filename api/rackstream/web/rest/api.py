@@ -14,7 +14,13 @@ from rackstream.service.web.application import make_api
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
 from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.readings import ChainReader
-from rackstream.web.rest import finance_routes, history_routes, market_routes, routes
+from rackstream.web.rest import (
+    finance_routes,
+    history_routes,
+    market_routes,
+    routes,
+    share_loan_routes,
+)
 from rackstream.web.rest.event_streams import EventStreams
 
 _DESCRIPTION: Final = """
@@ -35,6 +41,7 @@ _TAGS: Final = [
     {"name": "clusters", "description": "Income, GPUs and specification."},
     {"name": "offerings", "description": "Shares that pay for hardware, and loans."},
     {"name": "market", "description": "Offers of shares, leases of GPUs, and their prices."},
+    {"name": "share loans", "description": "What holders borrow against their shares."},
     {"name": "portfolios", "description": "What an address holds, earns and can claim."},
 ]
 
@@ -61,6 +68,7 @@ def create_api(
             history_routes.clusters,
             finance_routes.offerings,
             market_routes.market,
+            share_loan_routes.share_loans,
             routes.portfolios,
             history_routes.portfolios,
         ),

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path as FilePath
 from typing import Annotated, Any, Final, TypeVar
 
-from fastapi import APIRouter, Path, Request, Response
+from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import BaseModel
 
 from rackstream.service.web.openapi import problems
@@ -35,6 +35,10 @@ AddressPath = Annotated[
         examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"],
     ),
 ]
+_NEXT: Final = "`next` of the page before this one."
+AfterQuery = Annotated[int, Query(ge=0, le=UINT32_MAX, description=_NEXT)]
+BeforeQuery = Annotated[int, Query(ge=1, le=UINT32_MAX, description=_NEXT)]
+LimitQuery = Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of entries.")]
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
 

@@ -14,16 +14,20 @@ from rackstream.web.market.market_desk import market_of
 from rackstream.web.rest import market_responses as responses
 from rackstream.web.rest import market_schemas as schemas
 from rackstream.web.rest.answers import answer
-from rackstream.web.rest.documented import MAX_PAGE, AddressPath, ClusterIdPath, get, reader_of
+from rackstream.web.rest.documented import (
+    AddressPath,
+    AfterQuery,
+    BeforeQuery,
+    ClusterIdPath,
+    LimitQuery,
+    get,
+    reader_of,
+)
 from rackstream.web.rest.responses import answer_block
 
 market = APIRouter(tags=["market"])
 
 _ERRORS: Final = (422, 502, 503)
-_NEXT: Final = "`next` of the page before this one."
-_After = Annotated[int, Query(ge=0, le=UINT32_MAX, description=_NEXT)]
-_Before = Annotated[int, Query(ge=1, le=UINT32_MAX, description=_NEXT)]
-_Limit = Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of entries.")]
 _LeaseId = Annotated[
     int, Path(alias="id", ge=1, le=UINT32_MAX, description="The lease's token id.", examples=[1])
 ]
@@ -31,7 +35,7 @@ _LeaseId = Annotated[
 
 @get(market, "/v1/clusters/{id}/offers", schemas.ShareOffersAnswer, "Open offers", 404, *_ERRORS)
 async def get_offers(
-    request: Request, cluster_id: ClusterIdPath, after: _After = 0, limit: _Limit = 50
+    request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
     """Sales, then purchases, the best price first. Reserved offers follow the public ones, and
     those that are not covered come last. Pages of different blocks can overlap or leave a gap.
@@ -49,7 +53,10 @@ async def get_offers(
 
 @get(market, "/v1/clusters/{id}/trades", schemas.TradesAnswer, "Trades of shares", 404, *_ERRORS)
 async def get_trades(
-    request: Request, cluster_id: ClusterIdPath, before: _Before = UINT32_MAX, limit: _Limit = 50
+    request: Request,
+    cluster_id: ClusterIdPath,
+    before: BeforeQuery = UINT32_MAX,
+    limit: LimitQuery = 50,
 ) -> Response:
     """Newest first."""
     desk, reading = market_of(request), await reader_of(request).latest()
@@ -64,7 +71,7 @@ async def get_trades(
 
 @get(market, "/v1/portfolio/{address}/leases", schemas.HeldLeasesAnswer, "Leases", 400, *_ERRORS)
 async def get_held_leases(
-    request: Request, address: AddressPath, before: _Before = UINT32_MAX, limit: _Limit = 50
+    request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
 ) -> Response:
     """Newest first."""
     holder, block = parse_address(address, "address"), (await reader_of(request).latest()).block

@@ -1,7 +1,7 @@
 'use strict';
 
 /* Asks the reader's own wallet to sign. The server encodes the transactions and reads what they did: see
-   wallet_actions.py, subscription_actions.py and market/trade_routes.py.
+   wallet_actions.py, subscription_actions.py, market/trade_routes.py and share_loans/loan_routes.py.
    A page without an owner is for whoever's wallet it is. Wallets are found as EIP-6963 says, and spoken to as EIP-1193 says. */
 {
   const { owner: pageOwner, chain, network } = document.currentScript.dataset;
@@ -12,7 +12,7 @@
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
   const FOR_OTHERS = { claim: 'Claim', refund: 'Refund', 'claim-loan': 'Claim' };
-  /** Where the server says what a transaction did, if not at `transaction`. */
+  /** Where the server says what a transaction did, if not at `transaction` beside the path that prepared it. */
   const FOLLOWED_AT = {
     subscribe: 'subscription', withdraw: 'subscription', refund: 'subscription', 'claim-loan': 'subscription',
     'post-offer': 'trade', 'take-offer': 'trade', 'cancel-offer': 'trade',
@@ -163,7 +163,7 @@
       show(place, 'sent', isApproval
         ? 'Sent. Once the network has confirmed it, your wallet asks you to sign once more.'
         : 'Sent. It is done as soon as the network confirms it. You can close this page.', ['Transaction ', code]);
-      const path = FOLLOWED_AT[job.kind] ?? 'transaction';
+      const path = FOLLOWED_AT[job.kind] ?? job.kind.replace(/[^/]+$/, 'transaction');
       for (let wait = POLL_MS; ; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
         await pause(wait);
         const outcome = await ask(owner, `${path}/${hash}?clusters=${job.clusters}`).catch(() => ({}));

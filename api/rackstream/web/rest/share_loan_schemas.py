@@ -1,0 +1,105 @@
+"""Models of the JSON answers about loans against shares, as in `schemas.py`."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field
+
+from rackstream.market.share_loans.loan_positions import LoanPhase
+from rackstream.service.web.cluster_models import Account, BigInteger, Bps, Hash
+from rackstream.service.web.openapi import Model
+from rackstream.web.rest.schemas import AnswerBlock
+
+
+class ListedShareLoanOffer(Model):
+    """`maker` to `salt` are the fields of the offer that `ShareLoans.borrow` expects, in order."""
+
+    offer_id: Hash
+    maker: Account = Field(description="The lender.")
+    taker: Account = Field(description="The only account that may borrow; zero for any holder.")
+    cluster_id: int
+    amount_usd6: BigInteger = Field(description="For all borrowers together.")
+    min_usd6: BigInteger = Field(description="The smallest loan.")
+    limit_usd6: BigInteger = Field(description="The most that is lent on a whole share.")
+    rate_bps: Bps = Field(description="Simple interest for 365 days.")
+    notice_days: int = Field(description="Time to repay after the lender calls the loan.")
+    expires_at: int
+    salt: int
+    left_usd6: BigInteger
+    covered_usd6: BigInteger = Field(
+        description="Of what is left, what the maker's balance and allowance cover."
+    )
+
+
+class ShareLoanOffersAnswer(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of the cluster's open offers.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    offers: list[ListedShareLoanOffer]
+
+
+class ListedShareLoan(Model):
+    """A borrower's newest loan in a cluster. `clusterId` and `borrower` name it."""
+
+    cluster_id: int
+    borrower: Account
+    holder: Account | None = Field(
+        description="The borrower, or its replacement after a recovery; null while that is frozen"
+        " or blocked."
+    )
+    lender: Account
+    wallet: Account = Field(description="The loan wallet, which holds the collateral.")
+    phase: LoanPhase = Field(description="`retired`: the cluster is retired with debt left.")
+    offer_id: Hash
+    rate_bps: Bps
+    notice_days: int
+    limit_usd6: BigInteger = Field(description="The offer's, for a whole share.")
+    borrowed_at: int
+    borrowed_usd6: BigInteger
+    debt_usd6: BigInteger = Field(description="Principal and interest at the block's time.")
+    interest_paid_usd6: BigInteger
+    principal_paid_usd6: BigInteger
+    collateral_units: BigInteger = Field(description="The shares in the loan wallet.")
+    frozen_units: BigInteger = Field(description="Of those, what an order has frozen.")
+    uncollected_usd6: BigInteger = Field(description="What `collect` would pay out.")
+    notice_ends_at: int | None = Field(description="When the auction starts; null unless called.")
+    for_sale_units: BigInteger = Field(description="The collateral that can be bought now.")
+    price_usd6: BigInteger | None = Field(description="Of a whole share; null if none is for sale.")
+    floor_usd6: BigInteger = Field(description="No share can be sold for less now.")
+
+
+class ShareLoansAnswer(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of the cluster's loans, with the repaid ones.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    share_loans: list[ListedShareLoan]
+
+
+class AccountShareLoan(ListedShareLoan):
+    role: Literal["borrower", "lender"]
+
+
+class AccountShareLoansAnswer(Model):
+    block: AnswerBlock
+    deferred_usd6: BigInteger = Field(
+        description="Repayments that the stablecoin has refused to pay to this lender so far."
+    )
+    total: int = Field(description="Number of the account's loans, with the repaid ones.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    share_loans: list[AccountShareLoan]
+
+
+class ShareLoanEvent(Model):
+    number: int = Field(description="Counts the borrower's events in the cluster from 1.")
+    name: str = Field(description="The event's name in `IShareLoans`.")
+    time: int
+    transaction: Hash
+    text: str = Field(description="For people. The wording can change.")
+    arguments: dict[str, str] = Field(description="The event's, by their names in `IShareLoans`.")
+
+
+class ShareLoanAnswer(ListedShareLoan):
+    block: AnswerBlock
+    next: int | None = Field(description="`before` of the next page of events; null on the last.")
+    events: list[ShareLoanEvent] = Field(description="Newest first, with those of earlier loans.")

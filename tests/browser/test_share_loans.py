@@ -1,0 +1,140 @@
+"""Holders borrow against shares in the browser, and others lend and buy, with their own wallets."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from playwright.async_api import Page, expect
+
+from tests.browser.conftest import SCREENSHOTS, Market, OpenPage, Visits
+from tests.browser.test_pages import LOOKS, faults
+from tests.support.browser_wallet import BrowserWallet
+from tests.support.marketplace import Marketplace, open_marketplace
+from tests.support.scenario import SHARE, USD, Scenario
+from tests.support.share_loans import (
+    OFFER,
+    admit_wallet,
+    lend_to_ada,
+    loans_of,
+    of_ada,
+    pass_days,
+    post_loan_offer,
+    stream_income,
+)
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.fixture(scope="module")
+def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
+    return open_marketplace(request, scenario)
+
+
+@pytest.fixture(scope="module")
+def market(place: Marketplace) -> Market:
+    return Market(place.scenario, (place.share,) * 2, place.record.deployment)
+
+
+async def _submit(page: Page, part: str, outcome: str, **fields: str) -> None:
+    for name, value in fields.items():
+        await page.fill(f"#{part} [name={name}]", value)
+    await page.click(f"#{part} form button")
+    await expect(page.locator(f"#{part} .note")).to_contain_text(outcome)
+
+
+async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
+    open_page: OpenPage, place: Marketplace, wallet: BrowserWallet
+) -> None:
+    ada, ben, mira = place.ada, place.ben, place.mira
+    page = await open_page("/cluster/1/market")
+    await page.get_by_role("link", name="Loans against shares").click()
+    wallet.accounts = [mira.address]
+    await _submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
+
+    wallet.accounts = [ada.address]
+    await page.get_by_label("11.00%").check()
+    await _submit(page, "borrow", "Ask your KYC provider", dollars="7500")
+    await asyncio.to_thread(admit_wallet, place)
+    await _submit(page, "borrow", "The borrower received $7,500.00, and 600 shares")
+
+    await page.click("#loans th a")
+    wallet.accounts = [mira.address]
+    await _submit(page, "call", "The lender called the loan")
+    # The outcome stays, and its button goes.
+    await expect(page.locator("#withdraw-call button")).to_be_visible()
+    await expect(page.locator("#call .note")).to_be_visible()
+    await expect(page.locator("#call button")).to_be_hidden()
+    await expect(page.locator("#buyer")).to_be_hidden()
+    await page.screenshot(path=SCREENSHOTS / "share-loan-called-light.png", full_page=True)
+
+    await page.goto(f"/portfolio/{mira.address}/share-loans")
+    await page.get_by_label("11.00%").check()
+    await _submit(page, "offers", "is cancelled")
+
+    pass_days(7)
+    await page.goto("/cluster/1/market")
+    await page.get_by_role("link", name="Buy at $90.00").click()
+    wallet.accounts = [ben.address]
+    await _submit(page, "buy", "100 shares would pass", shares="50")
+    wallet.accounts = [place.cy.address]
+    await _submit(page, "buy", "bought 50 shares at $90.00 each")
+
+    await page.goto(f"/portfolio/{ada.address}")
+    await expect(page.locator(".notice")).to_contain_text("are being auctioned")
+    await page.get_by_role("link", name="Repay the loan").click()
+    wallet.accounts = [ada.address]
+    await _submit(page, "repay", "are left", dollars="500")
+    await _submit(page, "repay", "The loan is repaid", dollars="")
+    await expect(page.locator(".notice")).to_have_count(0)
+    await _submit(page, "release", "550 shares were released")
+    await expect(page.locator("main button:visible")).to_have_count(0)
+    await page.screenshot(path=SCREENSHOTS / "share-loan-repaid-light.png", full_page=True)
+    assert (place.share.balanceOf(ada), loans_of(place).debtUsd6(1, ada)) == (950 * SHARE, 0)
+
+
+async def test_share_loan_pages__in_each_look__are_accessible_and_fit(
+    open_page: OpenPage, place: Marketplace, visits: Visits
+) -> None:
+    ada, cy, mira = place.ada, place.cy, place.mira
+
+    def arrange() -> None:
+        _, sale = place.post(cy, shares=150 * SHARE)
+        place.approve_all(place.ben)
+        place.market.take(sale, 100 * SHARE, sender=place.ben)
+        offer = lend_to_ada(place)
+        place.run(f"share_loan --cluster 1 --borrower {cy} --admit", place.scenario.kyc_provider)
+        place.run(f"share_loan --borrow {offer} --dollars 10500", cy)
+        place.run(of_ada(place, "--call"), mira)
+        stream_income(place, 1_000 * USD)
+        place.run(of_ada(place, "--collect"), mira)
+        stream_income(place, 400 * USD)
+        pass_days(5)
+        place.run(of_ada(place, "--lower"), mira)
+        place.run(of_ada(place, "--price 75.5"), ada)
+        post_loan_offer(place, f"{OFFER} --min-dollars 1000 --hours 72")
+        post_loan_offer(place, f"{OFFER} --rate-bps 875 --borrower {ada}", place.ben)
+        place.coin.approve(loans_of(place), 12_000 * USD, sender=place.ben)
+        place.post(ada, shares=100 * SHARE)
+
+    await asyncio.to_thread(arrange)
+    for look, options in LOOKS.items():
+        page = await open_page("/portfolio", **options)
+        for name, path in (
+            ("cluster", "/cluster/1/share-loans"),
+            ("auction", f"/cluster/1/share-loans/{ada}"),
+            ("running", f"/cluster/1/share-loans/{cy}"),
+            ("unknown", f"/cluster/1/share-loans/{mira}"),
+            ("lender", f"/portfolio/{mira}/share-loans"),
+            ("portfolio", f"/portfolio/{ada}"),
+            ("no-own-shares", f"/portfolio/{cy}"),
+            ("market", "/market"),
+            ("cluster-market", "/cluster/1/market"),
+        ):
+            await page.goto(path)
+            await page.screenshot(
+                path=SCREENSHOTS / f"share-loan-{name}-{look}.png", full_page=True
+            )
+            assert await faults(page) == []
+            assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    visits.complaints[:] = [one for one in visits.complaints if "status of 404" not in one]

@@ -1,0 +1,346 @@
+"""Pages and API show loans against shares as the contract has them, and plan their transactions."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from typing import Any
+
+import httpx
+import pytest
+from ape import chain, networks
+from ape.api import AccountAPI
+
+from rackstream.chain.batches import BatchingClient
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.deployments import Deployment
+from rackstream.clock import ManualClock
+from rackstream.errors import ChainTimeout
+from rackstream.market.share_loans.loan_positions import ShareLoanReader
+from rackstream.web.app import create_app
+from rackstream.web.rest.documented import EXAMPLES
+from tests.support.marketplace import Marketplace, open_marketplace
+from tests.support.scenario import SHARE, USD, Scenario
+from tests.support.share_loans import DAY, loans_of, pass_days, stream_income
+from tests.support.web import HOSTILE_NAME, shape_of
+
+OFFER = {"dollars": "20000", "limit": "15", "rate": "11", "notice": "7"}
+
+
+@pytest.fixture(scope="module")
+def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
+    return open_marketplace(request, scenario)
+
+
+@asynccontextmanager
+async def _serving(deployment: Deployment) -> AsyncIterator[httpx.AsyncClient]:
+    client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
+    app = create_app(client, deployment, ManualClock(), depth=0, cache_seconds=0)
+    transport = httpx.ASGITransport(app)
+    async with httpx.AsyncClient(transport=transport, base_url="http://pages") as one:
+        yield one
+    await client.close()
+
+
+@pytest.fixture
+async def server(place: Marketplace) -> AsyncIterator[httpx.AsyncClient]:
+    async with _serving(place.record.deployment) as one:
+        yield one
+
+
+def _offer(place: Marketplace, rate_bps: int = 1_100) -> tuple[Any, ...]:
+    """Mira offers $20,000 at $15 a share, with seven days' notice."""
+    terms = 20_000 * USD, 0, 15 * USD, rate_bps, 7, int(chain.pending_timestamp) + DAY, 0
+    offer = (place.mira.address, ZERO_ADDRESS, 1, *terms)
+    place.coin.approve(loans_of(place), 2**200, sender=place.mira)
+    loans_of(place).post(offer, sender=place.mira)
+    return offer
+
+
+def _borrow(place: Marketplace, offer: tuple[Any, ...], who: AccountAPI, shares: int = 600) -> None:
+    """$7,500."""
+    admission = f"share_loan --cluster 1 --borrower {who.address} --admit"
+    place.run(admission, place.scenario.kyc_provider)
+    place.share.approve(loans_of(place), shares * SHARE, sender=who)
+    loans_of(place).borrow(offer, who, shares * SHARE, 7_500 * USD, sender=who)
+
+
+async def _documented(server: httpx.AsyncClient, path: str, who: AccountAPI, **query: Any) -> Any:
+    """An answer that has the shape of its example."""
+    found = (await server.get(path.format(id=1, address=who.address), params=query)).json()
+    assert shape_of(found) == shape_of(EXAMPLES[path])
+    return found
+
+
+async def _ask(
+    server: httpx.AsyncClient, place: Marketplace, who: AccountAPI, action: str, **fields: Any
+) -> httpx.Response:
+    """As the page of Ada's loan does."""
+    query = {"clusters": 1, "borrower": place.ada.address} | fields
+    return await server.get(f"/portfolio/{who.address}/share-loan/{action}", params=query)
+
+
+async def _sign(
+    server: httpx.AsyncClient, place: Marketplace, who: AccountAPI, action: str, **fields: Any
+) -> str:
+    """Send a transaction, a minute after its approval if it needs one; returns the outcome."""
+    for _ in range(2):
+        step = (await _ask(server, place, who, action, **fields)).json()
+        sent = {"from": who.address, "to": step["to"], "data": step["data"], "gas": hex(2 * 10**6)}
+        tx_hash = chain.provider.make_request("eth_sendTransaction", [sent])
+        chain.provider.web3.eth.wait_for_transaction_receipt(tx_hash)
+        if not step["isApproval"]:
+            return (await _ask(server, place, who, f"transaction/{tx_hash}")).json()["text"]
+        pass_days(60 / DAY)
+    raise AssertionError(f"{action} needs a second approval")
+
+
+async def _steps(server: httpx.AsyncClient, place: Marketplace) -> set[str]:
+    page = await server.get(f"/cluster/1/share-loans/{place.ada.address}")
+    return set(re.findall(r'data-sign="share-loan/([a-z-]+)"', page.text))
+
+
+async def test_offers__of_several_rates__lowest_first_and_enough_to_borrow(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    _offer(place)
+    assert "is posted" in await _sign(
+        server, place, place.ben, "post-offer", **OFFER | {"rate": "9.5 %"}
+    )
+
+    path = "/v1/clusters/{id}/share-loan-offers"
+    first = await _documented(server, path, place.ada, limit=1)
+    rest = (await server.get(path.format(id=1), params={"after": first["next"]})).json()
+
+    rates = [one["rateBps"] for one in first["offers"] + rest["offers"]]
+    assert (rates, rest["next"]) == ([950, 1_100], None)
+    assert "9.50% a year" in (await server.get("/market")).text
+    offer_id, maker, taker, *numbers, _, _ = first["offers"][0].values()
+    await asyncio.to_thread(_borrow, place, (maker, taker, *map(int, numbers)), place.ada)
+    assert "is cancelled" in await _sign(server, place, place.ben, "cancel-offer", offer=offer_id)
+    assert (await server.get(path.format(id=1))).json()["total"] == 1
+
+
+async def test_loans__one_in_auction__comes_first_and_matches_the_contract(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    ada, loans, offer = place.ada, loans_of(place), _offer(place)
+    for borrower in (ada, place.cy):
+        await asyncio.to_thread(_borrow, place, offer, borrower)
+    loans.callLoan(1, ada, sender=place.mira)
+    stream_income(place, 1_000 * USD)
+    loans.collect(1, ada, sender=place.ben)
+    pass_days(5)
+
+    listed = await _documented(server, "/v1/clusters/{id}/share-loans", ada, limit=1)
+    one = await _documented(server, "/v1/clusters/{id}/share-loans/{address}", ada, limit=2)
+    lent = await _documented(server, "/v1/portfolio/{address}/share-loans", place.mira, limit=1)
+
+    assert (listed["total"], listed["next"], one["phase"]) == (2, 1, "auction")
+    assert listed["shareLoans"][0].items() <= one.items()
+    assert lent["shareLoans"] == [listed["shareLoans"][0] | {"role": "lender"}]
+    at = {"block_identifier": one["block"]["number"]}
+    assert int(one["debtUsd6"]) == loans.debtUsd6(1, ada, **at)
+    assert (int(one["priceUsd6"]), int(one["forSaleUnits"])) == tuple(loans.saleOf(1, ada, **at))
+    older = (await server.get(f"/v1/clusters/1/share-loans/{ada}?before={one['next']}")).json()
+    names = [event["name"] for event in one["events"] + older["events"]]
+    assert (names, older["next"]) == (["Repaid", "Called", "Borrowed"], None)
+    own = (await server.get(f"/v1/portfolio/{place.cy}/share-loans")).json()["shareLoans"]
+    assert [(one["role"], one["priceUsd6"]) for one in own] == [("borrower", None)]
+    for path in ("/market", "/cluster/1/market", "/cluster/1/share-loans"):
+        page = (await server.get(path)).text
+        assert ("at $90.00" in page, HOSTILE_NAME in page) == (True, False)
+
+
+async def test_loan_page__in_each_phase__offers_what_applies(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    ada, mira = place.ada, place.mira
+    await asyncio.to_thread(_borrow, place, _offer(place), ada)
+    assert await _steps(server, place) == {"repay", "set-price", "call"}
+
+    await _sign(server, place, ada, "set-price", dollars="31")
+    assert await _steps(server, place) == {"repay", "set-price", "withdraw-price", "call", "buy"}
+    assert "Buy at $31.00" in (await server.get("/cluster/1/market")).text
+    await _sign(server, place, ada, "withdraw-price")
+    assert "Collateral for sale" not in (await server.get("/cluster/1/market")).text
+
+    await _sign(server, place, mira, "call")
+    stream_income(place, 1_000 * USD)
+    assert await _steps(server, place) == {"repay", "set-price", "withdraw-call", "collect"}
+    await _sign(server, place, place.ben, "collect")
+    pass_days(7)
+    assert await _steps(server, place) == {"repay", "set-price", "withdraw-call", "buy", "lower"}
+    assert "fell to $72.00" in await _sign(server, place, place.ben, "lower")
+    assert "withdrew the call" in await _sign(server, place, mira, "withdraw-call")
+
+    # The debt grows between the approval and the repayment.
+    place.scenario.give_usd(ada, 100 * USD)
+    assert "The loan is repaid" in await _sign(server, place, ada, "repay")
+    assert await _steps(server, place) == {"release"}
+    assert "shares not released yet" in (await server.get(f"/portfolio/{ada}")).text
+    await _sign(server, place, place.ben, "release")
+    assert await _steps(server, place) == set()
+    assert "loan wallet" not in (await server.get(f"/portfolio/{ada}")).text
+
+
+async def test_pages__lender_blocked_and_cluster_retired__say_so(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    ada, scenario = place.ada, place.scenario
+    await asyncio.to_thread(_borrow, place, _offer(place), ada)
+    place.coin.blacklist(place.mira, sender=scenario.deployer)
+    place.coin.transfer(loans_of(place).walletOf(1, ada), 40 * USD, sender=place.ben)
+    assert "refused to pay the lender" in await _sign(server, place, ada, "collect")
+    lenders = f"/portfolio/{place.mira}/share-loans"
+    assert "$40.00 of repayments could not be paid yet" in (await server.get(lenders)).text
+    assert (await server.get(f"/v1{lenders}")).json()["deferredUsd6"] == str(40 * USD)
+
+    scenario.system.registry.retire(1, sender=scenario.issuer)
+
+    assert await _steps(server, place) == {"repay"}
+    page = (await server.get("/cluster/1/share-loans")).text
+    assert ("Cluster retired" in page, "data-sign" in page) == (True, False)
+
+
+async def test_buy__at_the_rising_floor__needs_one_approval(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    await asyncio.to_thread(_borrow, place, _offer(place), place.ada)
+    await _sign(server, place, place.ada, "set-price", dollars="1")
+    bought = await _sign(server, place, place.ben, "buy", shares="200", shown=15 * USD)
+    assert "bought 200 shares at $15.0000" in bought
+
+
+async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    ada, loans = place.ada, loans_of(place)
+    await asyncio.to_thread(_borrow, place, _offer(place), ada, 1_000)
+    page = await server.get(f"/portfolio/{ada}")
+    assert (page.status_code, "1,000 shares" in page.text) == (200, True)
+    assert f'href="/cluster/1/share-loans/{ada}"' in page.text
+    assert "is called" not in page.text
+    assert "itself a loan wallet" in (await server.get(f"/portfolio/{loans.walletOf(1, ada)}")).text
+
+    loans.callLoan(1, ada, sender=place.mira)
+
+    for path in (f"/portfolio/{ada}", f"/portfolio/{ada}/share-loans"):
+        assert "Your loan in cluster 1 is called" in (await server.get(path)).text
+    for path in (f"/portfolio/{place.cy}", f"/portfolio/{place.mira}/share-loans"):
+        assert "Your loan" not in (await server.get(path)).text
+
+
+async def test_portfolio__without_loans__costs_no_more_calls_for_a_visitor(
+    place: Marketplace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    methods: list[str] = []
+    read = BatchingClient._read
+
+    async def counted(client: BatchingClient, method: str, *rest: Any) -> Any:
+        methods.append(method)
+        return await read(client, method, *rest)
+
+    async def of_second_visitor(deployment: Deployment) -> list[str]:
+        async with _serving(deployment) as server:
+            for visitor in (place.ada, place.cy):
+                methods.clear()
+                assert (await server.get(f"/portfolio/{visitor}")).status_code == 200
+        return sorted(methods)
+
+    monkeypatch.setattr(BatchingClient, "_read", counted)
+    _offer(place)
+    deployment = place.record.deployment
+    asked = await of_second_visitor(deployment)
+    assert asked
+    assert asked == await of_second_visitor(_without_share_loans(deployment))
+
+
+async def test_portfolio__loans_cannot_be_read__shows_the_income_and_says_so(
+    server: httpx.AsyncClient, place: Marketplace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def time_out(*_: object) -> None:
+        raise ChainTimeout("eth_getLogs", 1)
+
+    monkeypatch.setattr(ShareLoanReader, "book", time_out)
+    page = (await server.get(f"/portfolio/{place.ada}")).text
+    assert ("Ready to claim" in page, "against shares cannot be read" in page) == (True, True)
+
+
+async def test_wallet_routes__bad_input__refuse_in_a_sentence(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    ada, ben, mira = place.ada, place.ben, place.mira
+    offer = _offer(place)
+    offer_id = bytes(loans_of(place).idOf(offer)).hex()
+    await asyncio.to_thread(_borrow, place, offer, ada)
+    loans_of(place).setPrice(1, ada, 90 * USD, int(chain.pending_timestamp) + DAY, sender=ada)
+    for who, action, fields, status, words in (
+        (ben, "post-offer", OFFER | {"rate": "1.234"}, 409, "at most two decimals"),
+        (ben, "post-offer", OFFER | {"rate": "101"}, 409, "The rate is 101.00"),
+        (ben, "post-offer", OFFER | {"notice": "7.5"}, 409, "a whole number"),
+        (ben, "post-offer", OFFER | {"hours": "1e70"}, 409, "It must be 1 to 720"),
+        (ben, "post-offer", OFFER | {"taker": "ada"}, 409, "The borrower is"),
+        (ben, "post-offer", OFFER | {"clusters": "2"}, 404, "cluster"),
+        (ben, "post-offer", {}, 409, "The amount is"),
+        (ben, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
+        (place.cy, "borrow", {"offer": offer_id, "dollars": "900"}, 409, "is not attested"),
+        (ben, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
+        (ada, "repay", {"dollars": "1,5"}, 409, "the comma is ambiguous"),
+        (mira, "repay", {}, 409, "would forgive the debt"),
+        (ben, "call", {}, 409, "Only the lender"),
+        (mira, "call", {"borrower": ben.address}, 409, "has no loan"),
+        (mira, "call", {"borrower": "x"}, 400, "not an address"),
+        (mira, "call", {"clusters": ""}, 409, "cluster ids"),
+        (ben, "set-price", {"dollars": "1"}, 409, "Only the borrower"),
+        (ben, "buy", {"shares": "100", "shown": 31 * USD}, 409, "The price rose to $90.00"),
+        (ben, "assign", {}, 404, "no such transaction"),
+    ):
+        answer = await _ask(server, place, who, action, **fields)
+        assert (answer.status_code, words in answer.json()["detail"]) == (status, True), answer.text
+
+
+async def test_paths__unknown_or_malformed__are_refused(
+    server: httpx.AsyncClient, place: Marketplace
+) -> None:
+    for path, status in (
+        ("/cluster/2/share-loans", 404),
+        ("/cluster/x/share-loans", 404),
+        (f"/cluster/1/share-loans/{place.ada}", 404),
+        ("/cluster/1/share-loans/ada", 400),
+        ("/portfolio/ada/share-loans", 400),
+        ("/v1/clusters/2/share-loans", 404),
+        ("/v1/clusters/2/share-loan-offers", 404),
+        ("/v1/clusters/1/share-loans?limit=101", 422),
+        (f"/v1/clusters/1/share-loans/{place.ada}", 404),
+        (f"/v1/portfolio/0x{place.ada.address[2:].swapcase()}/share-loans", 400),
+    ):
+        assert (await server.get(path)).status_code == status, path
+
+
+async def test_share_loans__deployment_without_them__are_empty(place: Marketplace) -> None:
+    own = f"/portfolio/{place.ada}"
+    async with _serving(_without_share_loans(place.record.deployment)) as server:
+        for path in ("/market", "/cluster/1", "/cluster/1/market", own):
+            assert "share-loans" not in (await server.get(path)).text
+        for path in (
+            "/cluster/1/share-loans",
+            f"/cluster/1/share-loans/{place.ada}",
+            f"{own}/share-loans",
+            f"{own}/share-loan/cancel-offer",
+        ):
+            assert "This deployment has no loans against shares." in (await server.get(path)).text
+        for path in (
+            "/clusters/1/share-loans",
+            "/clusters/1/share-loan-offers",
+            f"{own}/share-loans",
+        ):
+            assert (await server.get(f"/v1{path}")).json()["total"] == 0
+
+
+def _without_share_loans(deployment: Deployment) -> Deployment:
+    kept = {name: one for name, one in deployment.contracts.items() if name != "ShareLoans"}
+    return replace(deployment, contracts=kept)
