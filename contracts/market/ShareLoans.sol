@@ -234,6 +234,18 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     }
 
     /// @inheritdoc IShareLoans
+    function forgive(ClusterId clusterId, address borrower, uint256 maxUsd6)
+        external
+        nonReentrant
+        returns (uint256 amountUsd6)
+    {
+        Position memory position = _position(clusterId, borrower);
+        _checkRange("maxUsd6", maxUsd6, 1, type(uint256).max);
+        amountUsd6 = Math.min(maxUsd6, _ownLoan(position).debtUp());
+        _repay(position, msg.sender, amountUsd6, RepaymentSource.Forgiveness);
+    }
+
+    /// @inheritdoc IShareLoans
     function release(ClusterId clusterId, address borrower) external nonReentrant returns (uint256 shares) {
         Position memory position = _position(clusterId, borrower);
         shares = _collateral(position);
@@ -296,8 +308,7 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         uint256 debt = loan.debtUp();
         if (debt == 0) delete _loans[position.clusterId][position.borrower];
         emit Repaid(position.clusterId, position.borrower, lender, source, interestUsd6, principalUsd6, debt);
-        // The lender can then forgive a debt, and so free the shares, even if the stablecoin blocks this contract.
-        if (payer == lender) return;
+        if (source == RepaymentSource.Forgiveness) return;
         if (!STABLECOIN.tryMove(payer, lender, amountUsd6)) _defer(payer, lender, amountUsd6);
     }
 

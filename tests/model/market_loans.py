@@ -122,6 +122,13 @@ class ShareLoansModel:
         amount = min(most, wallet.debt)
         return amount > 0 and self._pay_debt(wallet, payer, amount)
 
+    def forgive(self, borrower: str, caller: str, most: int) -> bool:
+        wallet = self.wallets[borrower]
+        if not wallet.loan or caller != wallet.loan.lender:
+            return False
+        _reduce_debt(wallet, min(most, wallet.debt))
+        return most > 0
+
     def release(self, borrower: str) -> bool:
         return self.release_to(borrower, borrower, self.wallets[borrower].unfrozen)
 
@@ -216,10 +223,6 @@ class ShareLoansModel:
         return can_move and (receiver == borrower or not is_too_small)
 
     def _pay_debt(self, wallet: LoanWalletModel, payer: str, amount: int) -> bool:
-        """A lender's own payment moves no money."""
-        if wallet.loan and payer == wallet.loan.lender:
-            _reduce_debt(wallet, amount)
-            return True
         self._pay_lender(wallet, amount)
         return self._charge(payer, amount)
 

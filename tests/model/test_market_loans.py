@@ -46,6 +46,7 @@ FUNCTIONS = (
     "borrow",
     "collect",
     "repay",
+    "forgive",
     "release",
     "releaseTo",
     "assign",
@@ -79,7 +80,7 @@ class LoanRun:
     def play(self, seed: int) -> None:
         self.random.seed(seed)
         steps = [self.borrow, self.buy] * 3 + [self.call, self.lower, self.collect, self.earn] * 2
-        steps += [self.set_price, self.repay, self.release, self.pay_owed]
+        steps += [self.set_price, self.repay, self.forgive, self.release, self.pay_owed]
         steps += [self.release_to, self.assign, self.wait, self.block, self.freeze]
         retires_at = self.random.randrange(STEPS * 3 // 4, STEPS + 10)
         for number in range(STEPS):
@@ -146,6 +147,15 @@ class LoanRun:
     def collect(self) -> None:
         who = self.borrower()
         self.act(lambda m: m.collect(who), self.person(), "collect", self.cluster_id, who)
+
+    def forgive(self) -> None:
+        who = self.borrower()
+        wallet = self.model.wallets[who]
+        caller = wallet.loan.lender if wallet.loan and self.number(0, 3) else self.person()
+        most = self.number(0, wallet.debt // 4)
+        self.act(
+            lambda m: m.forgive(who, caller, most), caller, "forgive", self.cluster_id, who, most
+        )
 
     def repay(self) -> None:
         who, payer = self.borrower(), self.person()

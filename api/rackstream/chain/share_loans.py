@@ -79,6 +79,7 @@ class RepaymentSource(IntEnum):
     PAYMENT = 1
     SALE = 2
     REFINANCING = 3
+    FORGIVENESS = 4
 
 
 class ShareLoans(Contract):

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, ClusterShare, DecodedEvent, Stablecoin
+from rackstream.chain.contracts import ClusterRegistry, ClusterShare, DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader, position_of
 from rackstream.chain.share_loans import RepaymentSource, ShareLoanId, ShareLoans
@@ -23,6 +23,10 @@ from rackstream.types import Address, ClusterId, Digest
 
 _INTEREST, _PRINCIPAL = "interestUsd6", "principalUsd6"
 _PARTS: Final = {PaymentKind.LOAN_INTEREST: _INTEREST, PaymentKind.LOAN_PRINCIPAL: _PRINCIPAL}
+
+
+def _is_forgiven(repaid: DecodedEvent) -> bool:
+    return bool(repaid.fields["source"] == RepaymentSource.FORGIVENESS)
 
 
 class ShareLoanPayments(EventReader):
@@ -37,7 +41,6 @@ class ShareLoanPayments(EventReader):
         assert record is not None, "the caller has checked the deployment"
         self._loans = ShareLoans(client, record.address)
         self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
-        self._stablecoin = Stablecoin(client, deployment.stablecoin_address())
         self._start, self._to, self._year = record.block, to, year
         self._shares: dict[ClusterId, Share] = {}
 
@@ -54,7 +57,7 @@ class ShareLoanPayments(EventReader):
                 sales += await self._row(
                     event, share, PaymentKind.SALE, fields["amountUsd6"], wallet
                 )
-            elif event.name == "Repaid" and not await self._is_forgiven(event):
+            elif event.name == "Repaid" and not _is_forgiven(event):
                 kind = PaymentKind.LOAN_INTEREST
                 interest += await self._row(event, share, kind, fields[_INTEREST], fields["lender"])
         return sales, interest
@@ -78,7 +81,7 @@ class ShareLoanPayments(EventReader):
                 waiting.clear()
             elif event.name == "Repaid" and (block, index + 1) in deferrals:
                 waiting.append(event)
-            elif event.name == "Repaid" and not await self._is_forgiven(event):
+            elif event.name == "Repaid" and not _is_forgiven(event):
                 payouts += await self._received(event, event)
         computed = sum(one.fields[part] for one in waiting for part in _PARTS.values())
         reported = await self._loans.read("owedUsd6", lender, block=self._to)
@@ -99,29 +102,6 @@ class ShareLoanPayments(EventReader):
             subject = f"the loan of {loan.borrower} in cluster {loan.cluster_id}"
             raise MissingEvents(subject, "principal", computed, reported)
         return events
-
-    async def _is_forgiven(self, repaid: DecodedEvent) -> bool:
-        """Whether the lender itself called `repay`. The event does not name the payer, but no
-        transfer or deferral follows it then.
-
-        A lender that buys collateral or refinances its own loan pays by set-off, which counts.
-        """
-        fields, log = repaid.fields, repaid.log
-        if fields["source"] != RepaymentSource.PAYMENT:
-            return False
-        block, lender = log.block_number, fields["lender"]
-        events = await self._events(self._loans, ("Repaid", "PaymentDeferred"), block, block)
-        events += await self._events(
-            self._stablecoin, ("Transfer",), block, block, None, address_word(lender)
-        )
-        later = [
-            one for one in events if one.log.tx_hash == log.tx_hash and one.log.index > log.index
-        ]
-        following = min(later, key=position_of, default=None)
-        if following is None or following.name == "Repaid":
-            return True
-        amount = following.fields["value" if following.name == "Transfer" else "amountUsd6"]
-        return bool(amount != fields[_INTEREST] + fields[_PRINCIPAL])
 
     async def _received(self, repaid: DecodedEvent, paid_by: DecodedEvent) -> list[Payout]:
         fields = repaid.fields

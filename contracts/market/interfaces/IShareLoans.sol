@@ -51,12 +51,14 @@ struct ShareLoan {
     address asker;
 }
 
-/// @notice Where the money for a repayment came from. `Income` is anything that reached the loan wallet.
+/// @notice Where the money for a repayment came from. `Income` is anything that reached the loan wallet. With
+///         `Forgiveness`, no money moved.
 enum RepaymentSource {
     Income,
     Payment,
     Sale,
-    Refinancing
+    Refinancing,
+    Forgiveness
 }
 
 /// @title ShareLoans
@@ -93,7 +95,8 @@ interface IShareLoans is IOfferBook {
         uint256 paidOutUsd6,
         uint256 leftUsd6
     );
-    /// @notice The lender was paid, or is owed the money (PaymentDeferred). The loan is over if `debtUsd6` is zero.
+    /// @notice The lender was paid, is owed the money (PaymentDeferred), or forgave it. The loan is over if `debtUsd6` is
+    ///         zero.
     event Repaid(
         ClusterId indexed clusterId,
         address indexed borrower,
@@ -203,9 +206,15 @@ interface IShareLoans is IOfferBook {
     function collect(ClusterId clusterId, address borrower) external returns (uint256 amountUsd6);
 
     /// @notice Pay `maxUsd6` of the debt, or all of it if that is less. Anyone can call, at any time. The debt grows every
-    ///         second, so pass more than `debtUsd6` to end the loan. If the lender calls, no money moves: it forgives debt.
+    ///         second, so pass a little more than `debtUsd6` to end the loan. Do not pass much more for somebody else's
+    ///         loan: its holder could borrow more first.
     /// @return amountUsd6 What the caller paid.
     function repay(ClusterId clusterId, address borrower, uint256 maxUsd6)
+        external
+        returns (uint256 amountUsd6);
+
+    /// @notice Like `repay`, but without money. For the lender. It lowers the floor, and works while the stablecoin does not.
+    function forgive(ClusterId clusterId, address borrower, uint256 maxUsd6)
         external
         returns (uint256 amountUsd6);
 
@@ -257,9 +266,11 @@ interface IShareLoans is IOfferBook {
     ///
     ///         The price is the lower of the holder's and, once the notice is over, the auction's, but at least the floor.
     ///         With debt D on n unfrozen shares, and the loan's `leastHolding` m, the floor is ⌈D / (n − m)⌉; if n ≤ m, it
-    ///         is ⌈D / n⌉. So no sale leaves debt on shares that cannot be sold.
+    ///         is ⌈D / n⌉. So no sale leaves debt on shares that cannot be sold. A lender who would accept less forgives
+    ///         debt.
     /// @return priceUsd6PerShare For a whole share.
-    /// @return shares ⌈D / price⌉ + m, or all n if fewer than m would remain. This lets a sale meet the holding rules.
+    /// @return shares ⌈D / price⌉ + m, or all n if fewer than m would remain. This leaves room for the holding rules,
+    ///         which also count the investor's other wallets.
     function saleOf(ClusterId clusterId, address borrower)
         external
         view

@@ -69,6 +69,16 @@ contract LoanHandler is LoanWorld {
         _collect(_select(seed));
     }
 
+    function forgive(uint256 seed) external {
+        Account storage account = _select(seed);
+        (address caller, uint256 most) = (_lenderOf(account), _below(2 + _owed(account) / 4));
+        Effect memory effect = Effect(false, Math.min(most, _owed(account)), 0, 0, 0);
+        effect.allowed = effect.toLender != 0 && caller == _stored(account).lender;
+        _act(
+            account, caller, abi.encodeCall(loans.forgive, (cluster, account.borrower, most)), caller, effect
+        );
+    }
+
     function repay(uint256 seed) external {
         Account storage account = _select(seed);
         _repay(account, _chance(4) ? _lender() : CY, _below(2 + _owed(account) * 9 / 8));
@@ -233,7 +243,7 @@ contract LoanHandler is LoanWorld {
     function _repay(Account storage account, address payer, uint256 most) private {
         uint256 amount = Math.min(most, _owed(account));
         bytes memory data = abi.encodeCall(loans.repay, (cluster, account.borrower, most));
-        bool allowed = amount != 0 && (_canPay(payer) || payer == _stored(account).lender);
+        bool allowed = amount != 0 && _canPay(payer);
         _act(account, payer, data, payer, Effect(allowed, amount, 0, 0, 0));
     }
 

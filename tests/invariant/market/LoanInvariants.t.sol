@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
+import {Strings} from "@openzeppelin/contracts/utils/Strings.sol";
 import {IShareLoans} from "../../../contracts/market/interfaces/IShareLoans.sol";
 import {LoanHandler} from "./LoanHandler.sol";
 
@@ -26,7 +27,7 @@ contract LoanInvariantsTest {
     }
 
     function test_handler__one_long_run__every_function_both_succeeds_and_fails() external {
-        function(uint256) external[15] memory steps = [
+        function(uint256) external[16] memory steps = [
             handler.wait,
             handler.lower,
             handler.setPrice,
@@ -41,16 +42,18 @@ contract LoanInvariantsTest {
             handler.assign,
             handler.payOwed,
             handler.enforce,
-            handler.give
+            handler.give,
+            handler.forgive
         ];
         for (uint256 i; i < 60 * steps.length; ++i) {
             steps[i % steps.length](i);
         }
         handler.check();
-        bytes4[12] memory selectors = [
+        bytes4[13] memory selectors = [
             IShareLoans.borrow.selector,
             IShareLoans.collect.selector,
             IShareLoans.repay.selector,
+            IShareLoans.forgive.selector,
             IShareLoans.release.selector,
             IShareLoans.releaseTo.selector,
             IShareLoans.assign.selector,
@@ -62,7 +65,10 @@ contract LoanInvariantsTest {
             IShareLoans.buy.selector
         ];
         for (uint256 i; i < selectors.length; ++i) {
-            require(handler.calls(selectors[i], true) != 0, "a function never succeeded");
+            require(
+                handler.calls(selectors[i], true) != 0,
+                string.concat("never succeeded: ", Strings.toString(i))
+            );
             require(handler.calls(selectors[i], false) != 0, "a function never failed");
         }
     }

@@ -90,8 +90,21 @@ contract LoanStablecoinTest is LoanFixture {
         _repay(ADA, 1);
         _expectBlacklisted(address(loans));
         _lower();
-        _repay(MIRA, LOAN);
+        vm.prank(MIRA);
+        loans.forgive(cluster, ADA, type(uint256).max);
         require(_release() == 600 * SHARE, "the shares are stuck");
+    }
+
+    function test_borrow__from_the_same_lender_without_funds__does_not_end_the_call() external {
+        _callLoan();
+        LoanOffer memory offer = _credit();
+        vm.prank(MIRA);
+        loans.post(offer);
+        usd.rebase(MIRA, 0);
+        uint64 debt = uint64(loans.debtUsd6(cluster, ADA));
+        _expect(IERC20Errors.ERC20InsufficientBalance.selector, abi.encode(MIRA, 0, debt));
+        vm.prank(ADA);
+        loans.borrow(offer, ADA, 100 * SHARE, debt);
     }
 
     function test_buy__buyer_can_pay_the_debt_but_not_the_surplus__refused() external {

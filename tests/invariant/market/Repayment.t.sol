@@ -72,12 +72,26 @@ contract RepaymentTest is LoanFixture {
         _repay(OPERATOR, 5);
     }
 
-    function test_repay__by_the_lender__forgives_the_debt() external {
+    function test_forgive__by_the_lender__moves_no_money() external {
         _open(0);
         usd.rebase(MIRA, 0);
-        _expectRepaid(RepaymentSource.Payment, 0, 500e6, 7000e6);
-        _repay(MIRA, 500e6);
+        _expectRepaid(RepaymentSource.Forgiveness, 0, 500e6, 7000e6);
+        vm.prank(MIRA);
+        require(loans.forgive(cluster, ADA, 500e6) == 500e6, "another part");
+        vm.prank(MIRA);
+        require(loans.forgive(cluster, ADA, LOAN) == 7000e6, "another rest");
         require(usd.balanceOf(MIRA) + loans.owedUsd6(MIRA) == 0, "money moved");
+    }
+
+    function test_forgive__nothing_or_after_the_lender_changed__refused() external {
+        _open(0);
+        _expectRange("maxUsd6", 0, 1, type(uint256).max);
+        loans.forgive(cluster, ADA, 0);
+        vm.prank(MIRA);
+        loans.assign(cluster, ADA, BEN);
+        _expect(IShareLoans.ShareLoans_NotTheLender.selector, abi.encode(MIRA, BEN));
+        vm.prank(MIRA);
+        loans.forgive(cluster, ADA, type(uint256).max);
     }
 
     function test_collect__income_below_the_debt__all_goes_to_the_lender() external {

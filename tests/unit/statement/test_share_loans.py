@@ -126,7 +126,7 @@ def test_read__repaid_by_income_payment_and_sale__explains_both_balances(
 
 
 def test_read__debt_forgiven__is_no_payment(place: Marketplace) -> None:
-    loans_of(place).repay(1, place.ada, 2 * BORROWED, sender=place.mira)
+    loans_of(place).forgive(1, place.ada, 2 * BORROWED, sender=place.mira)
 
     assert not paid_to(place, place.mira)
     assert interest_of(place, place.ada) == 0

@@ -6,7 +6,7 @@ from typing import Final
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.share_loans import RepaymentSource, ShareLoanId
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, price, shares, utc
+from rackstream.formatting import UNIT, dollars, price, shares, utc
 from rackstream.market.plans import (
     DEFAULT_HOURS,
     MAX_HOURS,
@@ -19,7 +19,6 @@ from rackstream.market.plans import (
 from rackstream.market.share_loans import loan_wording as words
 from rackstream.market.share_loans.loan_book import PostedLoanOffer
 from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_positions import LoanPosition
 from rackstream.market.share_loans.loan_wording import ShareLoanRefused
 from rackstream.market.trade_wording import describe_rule, share_count
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
@@ -29,16 +28,22 @@ _TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalan
 
 
 async def plan_borrowing(
-    desk: ShareLoanDesk, offer_id: str, amount_usd6: int, units: int | None = None
+    desk: ShareLoanDesk,
+    offer_id: str,
+    amount_usd6: int,
+    units: int | None = None,
+    borrower: Address | None = None,
 ) -> TradePlan:
-    """Borrow, and add `units` to the loan wallet; if None, the fewest that are needed."""
+    """Borrow, and add `units` to the loan wallet; if None, the fewest that are needed. `borrower`
+    is a wallet that the account has replaced.
+    """
     require_ranges(
         ShareLoanRefused,
         ("amount", amount_usd6, 1, UINT64_MAX, price),
         ("number of shares", units or 0, 0, UINT64_MAX, shares),
     )
     offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
-    loan = await desk.loan_id(offer.terms.cluster_id)
+    loan = await desk.loan_id(offer.terms.cluster_id, borrower)
     earlier = desk.book.loans.get(loan)
     done_before = None
     if earlier and earlier.offer.id == offer.id:
@@ -105,6 +110,9 @@ async def _outlook(
         f" At today’s rate the shares earn {dollars(income)} in 30 days, and the interest is"
         f" {dollars(interest)}."
     )
+    least, *_ = await desk.identity.read("limitsOf", share.address)
+    if least:
+        text += f" An auction can sell up to {share_count(2 * least)} more than the debt needs."
     trade = value.last_trade
     if trade and trade.price_usd6 > terms.start_usd6_per_share:
         text += f" The auction’s start is below the last trade, at {price(trade.price_usd6)}."
@@ -157,32 +165,18 @@ async def plan_repayment(
         require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
         due = most = amount_usd6
         text = f"You repay {price(due)} of the {price(debt)} that are owed."
-    done_before = _repaid_before(position, most, desk.moment.time)
     if desk.account == stored.lender:
-        text = f"You forgive {price(due)} of the {price(debt)} that are owed to you."
-        return await desk.plan(text, "repay", *loan, most, done_before=done_before)
+        raise ShareLoanRefused("You are the lender, and would pay yourself. You can forgive debt.")
+    at = position.history.repaid_at(RepaymentSource.PAYMENT, amount_usd6, desk.moment.time)
+    done_before = f"{price(amount_usd6 or 0)} were already repaid at {utc(at)}." if at else None
     await desk.require_payable(desk.account)
     if due > (held := await desk.coin.balance_of(desk.account)):
-        hint = f" Collecting would repay {price(min(position.uncollected_usd6, debt))}."
-        raise ShareLoanRefused(
-            f"The repayment is {price(due)}, and you have {price(held)}."
-            f"{hint if position.uncollected_usd6 else ''}",
-            value=due,
-            limit=held,
-        )
+        texts = [f"The repayment is {price(due)}, and you have {price(held)}.", done_before]
+        if position.uncollected_usd6:
+            texts.append(f"Collecting would repay {price(min(position.uncollected_usd6, debt))}.")
+        raise ShareLoanRefused(" ".join(filter(None, texts)), value=due, limit=held)
     approval = await desk.dollar_approval(most, most - due)
     return await desk.plan(text, "repay", *loan, most, approval=approval, done_before=done_before)
-
-
-def _repaid_before(position: LoanPosition, amount_usd6: int, now: int) -> str | None:
-    for entry in reversed(position.history.entries):
-        fields = entry.event.fields
-        if now - entry.time > SECONDS_A_DAY or entry.event.name == "Borrowed":
-            break
-        is_payment = fields.get("source") == RepaymentSource.PAYMENT
-        if is_payment and fields["interestUsd6"] + fields["principalUsd6"] == amount_usd6:
-            return f"{price(amount_usd6)} were already repaid at {utc(entry.time)}."
-    return None
 
 
 async def plan_collection(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
@@ -206,7 +200,12 @@ async def plan_release_to(
     if rule := await desk.why_not(loan.cluster_id, position.history.wallet, receiver, units):
         raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
     text = f"You send {share_count(units)} from your loan wallet to {receiver}, without payment."
-    return await desk.plan(text, "releaseTo", *loan, receiver, units)
+    same = (
+        f"{share_count(units)} were already sent there at {utc(one.time)}."
+        for one in position.history.latest_day(desk.moment.time)
+        if (one.event.fields.get("receiver"), one.event.fields.get("shares")) == (receiver, units)
+    )
+    return await desk.plan(text, "releaseTo", *loan, receiver, units, done_before=next(same, None))
 
 
 async def plan_price(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from rackstream.chain.share_loans import ShareLoanId
-from rackstream.formatting import SECONDS_A_DAY, UNIT, price, shares, utc
+from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.market.plans import TradePlan, holding_bounds, nearest_passing, require_ranges
 from rackstream.market.share_loans import loan_wording as words
 from rackstream.market.share_loans.loan_desk import ShareLoanDesk
@@ -85,9 +85,7 @@ def _cost_up(units: int, price_usd6: int) -> int:
 
 
 def _bought_before(position: LoanPosition, buyer: Address, now: int) -> str | None:
-    for entry in reversed(position.history.entries):
-        if now - entry.time > SECONDS_A_DAY:
-            break
+    for entry in position.history.latest_day(now):
         if entry.event.fields.get("buyer") == buyer:
             bought = share_count(entry.event.fields["shares"])
             return f"You already bought {bought} of this loan at {utc(entry.time)}."

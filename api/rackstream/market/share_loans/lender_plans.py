@@ -1,11 +1,11 @@
-"""A lender's transactions: offers, calls and assignments."""
+"""A lender's transactions: offers, calls, forgiveness and assignments."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.share_loans import START_MULTIPLE, LoanOffer, ShareLoanId
+from rackstream.chain.share_loans import START_MULTIPLE, LoanOffer, RepaymentSource, ShareLoanId
 from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.market.plans import (
     DEFAULT_HOURS,
@@ -113,6 +113,22 @@ async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
 async def plan_call_withdrawal(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
     text = "You withdraw the call. A new call would start a new notice."
     return await desk.plan(text, "withdrawCall", *loan)
+
+
+async def plan_forgiveness(
+    desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
+) -> TradePlan:
+    """Forgive `amount_usd6`; if None, all."""
+    position, most = await desk.position(loan), UINT64_MAX if amount_usd6 is None else amount_usd6
+    require_ranges(ShareLoanRefused, ("amount", most, 1, UINT64_MAX, price))
+    debt = position.debt_usd6
+    text = f"You forgive {price(min(most, debt))} of the {price(debt)} that are owed to you."
+    at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, desk.moment.time)
+    done_before = f"{price(most)} were already forgiven at {utc(at)}." if at else None
+    # A margin for interest, but not for a larger loan that the borrower takes meanwhile.
+    return await desk.plan(
+        text, "forgive", *loan, min(most, debt + debt // 100 + 1), done_before=done_before
+    )
 
 
 async def plan_assignment(desk: ShareLoanDesk, loan: ShareLoanId, lender: Address) -> TradePlan:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.share_loans import LoanOffer, RepaymentSource, ShareLoanId
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address
 
 OFFER_EVENTS: Final = ("OfferPosted", "OfferCancelled")
@@ -78,6 +79,22 @@ class LoanHistory:
     asked_until: int = 0
     is_open: bool = True
     is_released: bool = False
+
+    def latest_day(self, now: int) -> Iterator[LoanEntry]:
+        """The newest loan's entries of the last 24 hours, newest first."""
+        for entry in reversed(self.entries):
+            if now - entry.time > SECONDS_A_DAY or entry.event.name == "Borrowed":
+                return
+            yield entry
+
+    def repaid_at(self, source: RepaymentSource, amount_usd6: int | None, now: int) -> int | None:
+        """When exactly this amount was repaid from this source, within the last 24 hours."""
+        for entry in self.latest_day(now):
+            fields = entry.event.fields
+            is_same = fields.get("source") == source
+            if is_same and fields["interestUsd6"] + fields["principalUsd6"] == amount_usd6:
+                return entry.time
+        return None
 
     def record(self, entry: LoanEntry) -> None:
         self.entries.append(entry)

@@ -84,15 +84,29 @@ class ShareLoanDesk:
         return ClusterShare(client, share)
 
     async def loan_id(self, cluster_id: int, borrower: Address | None = None) -> ShareLoanId:
-        """Without `borrower`: the account's loan, or the open one of a wallet that it replaced."""
-        await self.share_of(cluster_id)
-        own = ShareLoanId(ClusterId(cluster_id), borrower or self.account)
-        if borrower is None and own not in self.book.loans:
-            for loan in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK):
-                is_candidate = loan.id.cluster_id == cluster_id and not loan.is_released
-                if is_candidate and await self.contract.holder_of(loan.id) == self.account:
-                    return loan.id
-        return own
+        """Without `borrower`: the account's loan, or that of a wallet that it replaced. An open
+        loan comes first, then one whose shares were not released.
+        """
+        share = await self.share_of(cluster_id)
+        if borrower is not None:
+            return ShareLoanId(ClusterId(cluster_id), borrower)
+        loans = [
+            one
+            for one in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK)
+            if one.id.cluster_id == cluster_id and await self._acts_for(share, one.id.borrower)
+        ]
+        if len(borrowers := [one.id.borrower for one in loans if one.is_open]) > 1:
+            raise ShareLoanRefused(
+                f"You have several loans. Name the borrower: {' or '.join(borrowers)}.",
+                value=self.account,
+            )
+        first = min(loans, key=lambda one: (not one.is_open, one.is_released), default=None)
+        return first.id if first else ShareLoanId(ClusterId(cluster_id), self.account)
+
+    async def _acts_for(self, share: ClusterShare, wallet: Address | None) -> bool:
+        while wallet is not None and wallet != self.account:
+            wallet = await share.successor_of(wallet)
+        return wallet is not None
 
     async def position(self, loan: ShareLoanId) -> LoanPosition:
         if loan not in self.book.loans:

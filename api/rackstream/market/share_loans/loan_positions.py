@@ -126,8 +126,11 @@ class ShareLoanReader:
     async def book(self, block: int) -> ShareLoanBook:
         book = ShareLoanBook()
         if self._events is not None:
+            number = time = -1
             for event in await self._events.until(block):
-                book.apply(event, await self._events.time_of(event))
+                if event.log.block_number != number:
+                    number, time = event.log.block_number, await self._events.time_of(event)
+                book.apply(event, time)
         return book
 
     async def offers(self, book: ShareLoanBook, moment: ChainMoment) -> list[FundedLoanOffer]:

@@ -20,10 +20,11 @@ NOT_FOR_SALE: Final = "No shares of this loan are for sale."
 BLOCKED: Final = "The stablecoin’s issuer has blocked a party to this payment."
 
 _SOURCES: Final = {
-    RepaymentSource.INCOME: "The shares’ income",
-    RepaymentSource.PAYMENT: "A payment",
-    RepaymentSource.SALE: "The sale",
-    RepaymentSource.REFINANCING: "A new loan",
+    RepaymentSource.INCOME: "The shares’ income paid",
+    RepaymentSource.PAYMENT: "A payment covered",
+    RepaymentSource.SALE: "The sale paid",
+    RepaymentSource.REFINANCING: "A new loan paid",
+    RepaymentSource.FORGIVENESS: "The lender forgave",
 }
 
 
@@ -106,7 +107,7 @@ def describe_revert(refusal: ContractReverted) -> str:
 def _repaid(f: Mapping[str, Any]) -> str:
     rest = f"{price(f['debtUsd6'])} are left" if f["debtUsd6"] else "The loan is repaid"
     return (
-        f"{_SOURCES[f['source']]} paid {price(f['interestUsd6'])} of interest and"
+        f"{_SOURCES[f['source']]} {price(f['interestUsd6'])} of interest and"
         f" {price(f['principalUsd6'])} of principal. {rest}."
     )
 
@@ -194,8 +195,8 @@ _REVERTS: Final[Mapping[str, _Sentence]] = {
     "ShareLoans_TooEarly": lambda f: f"The price can be lowered from {utc(f['lowerFromAt'])}.",
     "ShareLoans_CollateralFrozen": lambda _: "The price stands while shares are frozen or locked.",
     "ShareLoans_AtFloor": lambda f: (
-        f"The price is at its floor of {price(f['floorUsd6PerShare'])}: below it, the shares"
-        " would not repay the debt. A lender who would accept less forgives part of the loan."
+        f"The price is at its floor of {price(f['floorUsd6PerShare'])}. A lender who would accept"
+        " less forgives part of the loan."
     ),
     "ShareLoans_NotForSale": lambda _: NOT_FOR_SALE,
     "ShareLoans_PriceTooHigh": lambda f: f"The price rose to {price(f['priceUsd6PerShare'])}.",

@@ -32,14 +32,15 @@ _ACTIONS: Final = {
     ),
     "cancel": ((), ()),
     "admit": _NAMED_LOAN,
-    "borrow": (("dollars",), ("shares", "again")),
+    "borrow": (("dollars",), ("shares", "borrower", "again")),
     "repay": (("cluster",), ("borrower", "dollars", "again")),
     "collect": _OWN_LOAN,
     "release": _OWN_LOAN,
-    "release_to": (("cluster",), ("borrower", "shares")),
+    "release_to": (("cluster",), ("borrower", "shares", "again")),
     "price": (("cluster",), ("borrower", "hours")),
     "call": _NAMED_LOAN,
     "withdraw_call": _NAMED_LOAN,
+    "forgive": (("cluster", "borrower"), ("dollars", "again")),
     "assign": _NAMED_LOAN,
     "lower": _NAMED_LOAN,
     "buy": (("cluster", "borrower"), ("again",)),
@@ -62,10 +63,11 @@ _WITHOUT_RISK: Final = frozenset({"cancel", "collect", "release", "lower", "pay_
 @click.option("--cancel", metavar="OFFER", help="Lender: withdraw what is left of your offer.")
 @click.option("--call", is_flag=True, help="Lender: give notice.")
 @click.option("--withdraw-call", is_flag=True, help="Lender: end the notice or the auction.")
+@click.option("--forgive", is_flag=True, help="Lender: forgive --dollars of the debt, or all.")
 @click.option("--assign", type=Wallet(), help="Lender: give the loan to this lender.")
 @click.option("--admit", is_flag=True, help="KYC provider: attest the borrower's loan wallet.")
 @click.option("--borrow", metavar="OFFER", help="Borrow --dollars from this offer.")
-@click.option("--dollars", type=SixDecimals(), help="How much to borrow or repay.")
+@click.option("--dollars", type=SixDecimals(), help="How much to borrow, repay or forgive.")
 @click.option("--shares", type=SixDecimals(), help="How many to put up or release.")
 @click.option("--repay", is_flag=True, help="Repay --dollars, or all and release the shares.")
 @click.option("--price", type=SixDecimals(), help="Borrower: sell collateral; 0 withdraws.")
@@ -75,7 +77,7 @@ _WITHOUT_RISK: Final = frozenset({"cancel", "collect", "release", "lower", "pay_
 @click.option("--lower", is_flag=True, help="Take a fifth off an auction's price.")
 @click.option("--buy", type=SixDecimals(), help="Buy this number of a loan's shares.")
 @click.option("--pay-owed", type=Wallet(), help="Pay this lender what the stablecoin refused.")
-@click.option("--again", is_flag=True, help="Offer, borrow, repay or buy the same once more.")
+@click.option("--again", is_flag=True, help="Do once more what was done before.")
 @yes_option
 def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) -> None:
     """Lend or borrow against a cluster's shares, or buy the shares of a loan.
@@ -126,7 +128,9 @@ async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> Trad
         return await lender_plans.plan_owed_payment(desk, given["pay_owed"])
     if action == "borrow":
         amounts = given["dollars"], given["shares"]
-        return await borrower_plans.plan_borrowing(desk, given["borrow"], *amounts)
+        return await borrower_plans.plan_borrowing(
+            desk, given["borrow"], *amounts, given["borrower"]
+        )
     loan = await desk.loan_id(given["cluster"], given["borrower"])
     if action == "repay":
         return await borrower_plans.plan_repayment(desk, loan, given["dollars"])
@@ -134,6 +138,8 @@ async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> Trad
         return await borrower_plans.plan_price(desk, loan, given["price"], hours)
     if action == "release_to":
         return await borrower_plans.plan_release_to(desk, loan, given[action], given["shares"])
+    if action == "forgive":
+        return await lender_plans.plan_forgiveness(desk, loan, given["dollars"])
     if action == "assign":
         return await lender_plans.plan_assignment(desk, loan, given["assign"])
     if action == "buy":

@@ -89,14 +89,10 @@ async def get_borrow(
 
 @router.get("/repay")
 async def get_repay(request: Request, dollars: str = "") -> Response:
-    """Without `dollars`, all. The lender is refused, because its repayment would forgive debt."""
+    """Without `dollars`, all."""
     with typed():
         amount = _parse_optional(dollars, "The amount")
     desk, loan = await _loan(request)
-    if desk.account == (await desk.position(loan)).stored.lender:
-        raise ShareLoanRefused(
-            "Your wallet is the lender’s: this would forgive the debt. Repay with another account."
-        )
     return next_step(await borrower_plans.plan_repayment(desk, loan, amount))
 
 

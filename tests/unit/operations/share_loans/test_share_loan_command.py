@@ -13,6 +13,7 @@ from rackstream.errors import ContractReverted, NotFound, UnknownCluster
 from rackstream.formatting import price
 from rackstream.market.share_loans.buyer_plans import plan_purchase
 from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.network import simulate
 from rackstream.operations.trading.loan_party import ShareLoanParty
 from tests.support.marketplace import FUNDS
@@ -233,8 +234,38 @@ def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(place):
         place.run(of_ada(place, "--call"), place.mira)
     place.run(of_ada(place, "--call"), place.cy)
     assert "withdrew the call" in place.run(of_ada(place, "--withdraw-call"), place.cy)
-    assert "You forgive" in place.run(of_ada(place, "--repay"), place.cy)
+    assert "The lender forgave" in place.run(of_ada(place, "--forgive"), place.cy)
+    place.run(of_ada(place, "--release"), place.cy)
     assert (place.share.balanceOf(place.ada), place.coin.balanceOf(place.cy)) == (10**9, FUNDS)
+
+
+@pytest.mark.parametrize(("action", "account"), [("repay", "ada"), ("forgive", "mira")])
+def test_share_loan__more_than_half_the_debt_twice__needs_again(place, action, account):
+    lend_to_ada(place)
+    line = of_ada(place, f"--{action} --dollars 5000")
+    place.run(line, getattr(place, account))
+    with pytest.raises((click.ClickException, ShareLoanRefused), match=r"\$5,000.00 were already"):
+        place.run(line, getattr(place, account))
+    assert loans_of(place).debtUsd6(1, place.ada) > 2_500 * USD
+
+
+def test_repay__after_a_recovery__finds_the_lost_wallets_loan(place, accounts):
+    lend_to_ada(place)
+    scenario, ada, heir = place.scenario, place.ada, accounts[17]
+    scenario.attest(heir, investorId=scenario.attestation(ada)["investorId"])
+    enforcement, transfer_agent = scenario.system.enforcement, scenario.operator
+    power = roles.over(roles.TRANSFER_AGENT, 1)
+    scenario.system.authority.grantRole(power, transfer_agent, 0, sender=scenario.issuer)
+    enforcement.freeze(1, ada, 2**64 - 1, REF, sender=transfer_agent)
+    enforcement.proposeRecovery(1, ada, heir, REF, sender=transfer_agent)
+    enforcement.confirmOrder(1, sender=scenario.trustee)
+    pass_days(14)
+    enforcement.executeOrder(1, sender=heir)
+    scenario.give_usd(heir, 8_000 * USD)
+
+    place.run("share_loan --cluster 1 --repay", heir)
+
+    assert place.share.balanceOf(heir) == 1_000 * SHARE
 
 
 def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(place, compliance):
@@ -242,7 +273,11 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
     place.scenario.system.identity.revokeWallet(place.ada, sender=compliance)
     place.scenario.give_usd(place.ada, USD)
     assert "No shares were released" in place.run("share_loan --cluster 1 --repay", place.ada)
-    place.run(f"share_loan --cluster 1 --release-to {place.ben.address}", place.ada)
+    send = f"share_loan --cluster 1 --release-to {place.ben.address}"
+    place.run(f"{send} --shares 200", place.ada)
+    with pytest.raises(click.ClickException, match="200 shares were already sent"):
+        place.run(f"{send} --shares 200", place.ada)
+    place.run(send, place.ada)
     assert place.share.balanceOf(place.ben) == 600 * SHARE
 
 
