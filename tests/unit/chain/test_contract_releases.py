@@ -18,6 +18,7 @@ from rackstream.errors import ConfigurationError, UnknownRelease
 FINISHED = {
     "0.1.0": "613cb12f4796292f4c4cbf5e52072ca581d4afc13386842023b03349dc0c9383",
     "0.2.0": "47f9179685e081947cf8bcf59f0b3ff67375b94d72a43c42da425f6b022d5eff",
+    "0.3.0": "ca09a8fb4a4765a292bef194d3bfb9a53de24fe98b8d2159bf140c057df4b140",
 }
 
 
