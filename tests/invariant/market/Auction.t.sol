@@ -12,10 +12,10 @@ import {
 } from "../../../contracts/market/interfaces/IShareLoans.sol";
 import {ShareOffer} from "../../../contracts/market/interfaces/IShareMarket.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice Calling a loan, its auction, and the holder's own price. $7,500 on 600 shares have a floor of $15.
-contract AuctionTest is LoanFixture {
+contract AuctionTest is ShareLoanFixture {
     function setUp() external {
         _deployLoans();
     }

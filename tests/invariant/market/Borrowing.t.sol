@@ -14,10 +14,10 @@ import {
 import {IClusterRegistry} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice Offers of loans, borrowing, refinancing and assignment.
-contract BorrowingTest is LoanFixture {
+contract ShareBorrowingTest is ShareLoanFixture {
     function setUp() external {
         _deployLoans();
     }

@@ -5,10 +5,10 @@ import {IHoldingRules} from "../../../contracts/compliance/interfaces/IHoldingRu
 import {IShareLoans, LoanOffer} from "../../../contracts/market/interfaces/IShareLoans.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice Freezes, blocks, Enforcement's orders and changes of the holding rules. Ada owes $7,500 without interest.
-contract LoanOrdersTest is LoanFixture {
+contract LoanOrdersTest is ShareLoanFixture {
     function setUp() external {
         _deployLoans();
         _open(0);

@@ -7,11 +7,11 @@ import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/Reentrancy
 import {IShareLoans, LoanOffer, RepaymentSource} from "../../../contracts/market/interfaces/IShareLoans.sol";
 import {HostileUsd, Moment, Vice} from "../../../contracts/mocks/HostileUsd.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice Loans in a stablecoin that blocks accounts, misbehaves or calls back, and calls with too little gas. Ada owes
 ///         $7,500 without interest, and asks $30 a share.
-contract LoanStablecoinTest is LoanFixture {
+contract LoanStablecoinTest is ShareLoanFixture {
     function setUp() external {
         _deployLoans();
         _open(0);

@@ -8,11 +8,11 @@ import {ClusterStatus} from "../../../contracts/registry/interfaces/IClusterRegi
 import {ClusterShare} from "../../../contracts/share/ClusterShare.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice What happens around four loans: time, income, gifts, orders, blacklists, pauses and retirement. Ada and Ben
 ///         borrow in two clusters, Mira and the operator lend, and Cy buys.
-abstract contract LoanWorld is LoanFixture {
+abstract contract LoanWorld is ShareLoanFixture {
     /// @dev Units of `Account.exactDebt` in 10⁻⁶ dollars.
     uint256 internal constant SCALE = 10_000 * 365 days;
 

@@ -6,11 +6,11 @@ import {IHoldingRules} from "../../../contracts/compliance/interfaces/IHoldingRu
 import {IShareLoans, LoanOffer, RepaymentSource} from "../../../contracts/market/interfaces/IShareLoans.sol";
 import {IClusterShareNotices} from "../../../contracts/share/interfaces/IClusterShareNotices.sol";
 import {vm} from "../Vm.sol";
-import {LoanFixture} from "./LoanFixture.sol";
+import {ShareLoanFixture} from "./ShareLoanFixture.sol";
 
 /// @notice Interest, repayment from income and by hand, release, and retirement. At 10 %, the loan of $7,500 costs $150 in
 ///         73 days.
-contract RepaymentTest is LoanFixture {
+contract RepaymentTest is ShareLoanFixture {
     function setUp() external {
         _deployLoans();
     }

@@ -18,7 +18,7 @@ import {MarketFixture} from "./MarketFixture.sol";
 
 /// @notice ShareLoans on the market's core, with the real Enforcement. Ada borrows, Mira lends, Ben refinances and Cy buys.
 ///         Whoever inherits is also trustee and transfer agent.
-abstract contract LoanFixture is MarketFixture {
+abstract contract ShareLoanFixture is MarketFixture {
     /// @dev Another wallet of Ada's, for recoveries.
     address internal constant HEIR = address(0xA4);
     uint64 internal constant LOAN = 7500e6;

@@ -3,14 +3,14 @@ pragma solidity 0.8.37;
 
 import {Strings} from "@openzeppelin/contracts/utils/Strings.sol";
 import {IShareLoans} from "../../../contracts/market/interfaces/IShareLoans.sol";
-import {LoanHandler} from "./LoanHandler.sol";
+import {ShareLoanHandler} from "./ShareLoanHandler.sol";
 
 /// @notice The README's invariants of loans, in one search.
-contract LoanInvariantsTest {
-    LoanHandler private handler;
+contract ShareLoanInvariantsTest {
+    ShareLoanHandler private handler;
 
     function setUp() external {
-        handler = new LoanHandler();
+        handler = new ShareLoanHandler();
     }
 
     function targetContracts() external view returns (address[] memory targets) {

@@ -10,7 +10,7 @@ import {LoanWorld} from "./LoanWorld.sol";
 
 /// @notice Random use of ShareLoans. Calls are also tried where they should fail, and must succeed exactly when the rules
 ///         allow them. The numbers are those of the invariants in the README.
-contract LoanHandler is LoanWorld {
+contract ShareLoanHandler is LoanWorld {
     /// @dev What a call should do to one account.
     /// @param collected The part of both payments that comes from the loan wallet.
     /// @param kept A sale's surplus that waits in the loan wallet.
