@@ -75,6 +75,7 @@ class LoanHistory:
     entries: list[LoanEntry] = field(default_factory=list)
     interest_paid_usd6: int = 0
     principal_paid_usd6: int = 0
+    forgiven_usd6: int = 0
     notice_ends_at: int = 0
     asked_until: int = 0
     is_open: bool = True
@@ -100,8 +101,11 @@ class LoanHistory:
         self.entries.append(entry)
         name, fields = entry.event.name, entry.event.fields
         if name == "Repaid":
-            self.interest_paid_usd6 += fields["interestUsd6"]
-            self.principal_paid_usd6 += fields["principalUsd6"]
+            if fields["source"] == RepaymentSource.FORGIVENESS:
+                self.forgiven_usd6 += fields["interestUsd6"] + fields["principalUsd6"]
+            else:
+                self.interest_paid_usd6 += fields["interestUsd6"]
+                self.principal_paid_usd6 += fields["principalUsd6"]
             if not fields["debtUsd6"]:
                 self.is_open, self.notice_ends_at, self.asked_until = False, 0, 0
         elif name in ("Called", "CallWithdrawn"):

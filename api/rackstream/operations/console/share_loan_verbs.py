@@ -141,6 +141,7 @@ def _loan(position: LoanPosition) -> Table:
         ("borrowed", f"{price(loan.borrowed_usd6)} at {utc(loan.borrowed_at)}"),
         ("interest paid", price(loan.interest_paid_usd6)),
         ("principal repaid", price(loan.principal_paid_usd6)),
+        ("forgiven", price(loan.forgiven_usd6)),
         ("lender", loan.lender),
         ("terms", f"{rate(terms.rate_bps)} a year, {terms.notice_days} days’ notice"),
         ("an auction starts at", f"{price(terms.start_usd6_per_share)} a share"),

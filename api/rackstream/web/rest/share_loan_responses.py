@@ -46,6 +46,7 @@ def loan(found: LoanPosition) -> schemas.ListedShareLoan:
         debt_usd6=str(found.debt_usd6),
         interest_paid_usd6=str(history.interest_paid_usd6),
         principal_paid_usd6=str(history.principal_paid_usd6),
+        forgiven_usd6=str(history.forgiven_usd6),
         collateral_units=str(found.shares),
         frozen_units=str(found.frozen_shares),
         uncollected_usd6=str(found.uncollected_usd6),

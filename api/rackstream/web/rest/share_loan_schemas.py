@@ -60,6 +60,7 @@ class ListedShareLoan(Model):
     debt_usd6: BigInteger = Field(description="Principal and interest at the block's time.")
     interest_paid_usd6: BigInteger
     principal_paid_usd6: BigInteger
+    forgiven_usd6: BigInteger
     collateral_units: BigInteger = Field(description="The shares in the loan wallet.")
     frozen_units: BigInteger = Field(description="Of those, what an order has frozen.")
     uncollected_usd6: BigInteger = Field(description="What `collect` would pay out.")

@@ -235,6 +235,7 @@ def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(place):
     place.run(of_ada(place, "--call"), place.cy)
     assert "withdrew the call" in place.run(of_ada(place, "--withdraw-call"), place.cy)
     assert "The lender forgave" in place.run(of_ada(place, "--forgive"), place.cy)
+    assert "principal repaid $0.00 forgiven $7,500.0" in place.run(of_ada(place))
     place.run(of_ada(place, "--release"), place.cy)
     assert (place.share.balanceOf(place.ada), place.coin.balanceOf(place.cy)) == (10**9, FUNDS)
 
