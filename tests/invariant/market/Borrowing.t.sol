@@ -106,6 +106,8 @@ contract ShareBorrowingTest is ShareLoanFixture {
         require(share.balanceOf(wallet) == 600 * SHARE && share.balanceOf(ADA) == 400 * SHARE, "other shares");
         _checkLoan(_newLoan(offer, LOAN));
         _checkSale(0, 0);
+        uint256 allowances = share.allowance(wallet, address(loans)) & usd.allowance(wallet, address(loans));
+        require(allowances == type(uint256).max, "an allowance could run out");
         (bool answered,) = wallet.call("");
         require(wallet.code.length != 0 && !answered, "the wallet has a function");
     }
@@ -269,16 +271,27 @@ contract ShareBorrowingTest is ShareLoanFixture {
     }
 
     function test_borrow__largest_terms_for_a_century__nothing_overflows() external {
+        // Beyond 32 bits of seconds.
+        _warp(2 ** 33);
+        _attest(wallet, ADA, 1);
+        _setStale(false);
         LoanOffer memory offer = _credit();
         (offer.amountUsd6, offer.limitUsd6PerShare) = (type(uint64).max, type(uint64).max / 6);
         (offer.rateBps, offer.noticeDays) = (10_000, 90);
         usd.rebase(MIRA, type(uint64).max);
         _borrow(_post(offer), 1000 * SHARE, type(uint64).max);
         _callLoan();
+        require(_loan().noticeEndsAt == time + 90 days, "another notice");
         _warp(time + 100 * 365 days);
         _repay(ADA, 1);
         require(_debt() == 101 * uint256(type(uint64).max) - 1, "another debt");
         require(_loan().auctionUsd6PerShare == type(uint64).max / 6 * 6, "another start");
+        usd.rebase(ADA, _debt());
+        _repay(ADA, _debt() - 1);
+        require(_debt() == 1, "another rest");
+        uint256 price = _lower();
+        require(price > 2 ** 63 && _loan().auctionUsd6PerShare == price, "another price");
+        require(_loan().lowerFromAt == time + 1 days, "another day");
     }
 
     function test_assign__by_the_lender__only_the_lender_changes() external {

@@ -216,7 +216,7 @@ contract LoanStablecoinTest is ShareLoanFixture {
         _startAuction();
         _warp(time + 1 days);
         LoanOffer memory offer = _bensOffer();
-        bytes[12] memory calls = [
+        bytes[13] memory calls = [
             abi.encodeCall(loans.borrow, (offer, ADA, 0, LOAN)),
             abi.encodeCall(loans.collect, (cluster, ADA)),
             abi.encodeCall(loans.repay, (cluster, ADA, 1)),
@@ -226,6 +226,7 @@ contract LoanStablecoinTest is ShareLoanFixture {
             abi.encodeCall(loans.buy, (cluster, ADA, SHARE, 30e6)),
             abi.encodeCall(loans.releaseTo, (cluster, ADA, BEN, SHARE)),
             abi.encodeCall(loans.assign, (cluster, ADA, BEN)),
+            abi.encodeCall(loans.forgive, (cluster, ADA, 1)),
             abi.encodeCall(loans.setPrice, (cluster, ADA, 0, 0)),
             abi.encodeCall(loans.callLoan, (cluster, ADA)),
             abi.encodeCall(loans.withdrawCall, (cluster, ADA))
