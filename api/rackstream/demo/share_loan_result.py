@@ -33,7 +33,7 @@ class ShareLoanResult:
         interest_usd6: The part of them that the contract booked as interest.
         surplus_usd6: Income of the loan wallet that was paid to the holder.
         released: Units of shares that returned to the holder.
-        lender_gain_usd6: What the lender's stablecoin balance grew by.
+        lender_gain_usd6: The growth of the lender's stablecoin balance.
         held_usd6: Stablecoin balance of the loan wallet and of ShareLoans.
     """
 

@@ -103,7 +103,7 @@ class IncomeStatement:
         earned: By day, then by cluster.
         paid: In the order of their payment.
         loan_wallets: The loan wallets that ever held its shares.
-        interest_paid: What it paid on loans against shares, in the same order.
+        interest_paid: The interest on its loans against shares, in the same order.
     """
 
     holder: Address

@@ -82,7 +82,7 @@ class LoanPosition:
         holder: The borrower or its replacement; None while that is frozen or blocked.
         shares: In the loan wallet; `frozen_shares` of them cannot move.
         uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
-        price_usd6: What a share costs now, of which `shares_for_sale` can be bought; 0 if none can.
+        price_usd6: The present price of each of the `shares_for_sale`; 0 if there are none.
     """
 
     history: LoanHistory

@@ -125,8 +125,8 @@ async def get_share_loan(
 async def get_account_share_loans(
     request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
-    """What any wallet of its investor borrowed, then what it lent; each in the order of a cluster's
-    loans. Pages of different blocks can overlap or leave a gap.
+    """The loans taken by any wallet of this investor, then those given by this address. Both are
+    sorted like a cluster's loans. Pages of different blocks can overlap or leave a gap.
     """
     account, block = parse_address(address, "address"), (await reader_of(request).latest()).block
     readings = share_loans_of(request)

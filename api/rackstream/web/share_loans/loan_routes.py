@@ -1,4 +1,4 @@
-"""What `static/wallet.js` asks for to lend, borrow, repay and buy collateral.
+"""The routes that `static/wallet.js` calls to lend, borrow, repay and buy collateral.
 
 Each route returns the transaction of the account in its path, or the approval that it needs first.
 """
