@@ -25,6 +25,7 @@ PARTS = {
     "": (
         "api/rackstream/access/**/*.py",
         "api/rackstream/agent/**/*.py",
+        "api/rackstream/cli/**/*.py",
         "api/rackstream/client/**/*.py",
     ),
     "mcp": ("api/rackstream/mcp/**/*.py",),
