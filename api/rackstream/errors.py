@@ -624,6 +624,15 @@ class ChainBehind(Unavailable):
         )
 
 
+class BlockMissing(Unavailable):
+    """The node lags behind a block that the client has already seen."""
+
+    code = "block-missing"
+
+    def __init__(self, host: str, block: int) -> None:
+        super().__init__(f"the node at {host} does not have block {block} yet", value=block)
+
+
 class ChainTimeout(Unavailable):
     code = "chain-timeout"
 

@@ -85,11 +85,10 @@ class BatchingClient(ChainClient):
         self._waiting.clear()
 
     async def _send(self, calls: Sequence[_Call], block: int | str) -> None:
-        tag = hex(block) if isinstance(block, int) else block
         results: list[bytes | Exception]
         try:
             program = to_hex(program_of([(call.to, call.data) for call in calls]))
-            returned = await self._read("eth_call", [{"data": program}, tag], _returned)
+            returned = await self._read_at(block, "eth_call", {"data": program}, _returned)
             results = list(_results(returned))
             if len(results) != len(calls):
                 raise UndecodableAnswer(f"{len(calls)} calls", returned)

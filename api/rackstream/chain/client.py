@@ -5,6 +5,8 @@
 - A valid response is final, even if it is an error of the node or a contract.
 - If no node can be reached, the caller gets an error within about a second and decides when to try
   again. Only requests for past events wait for a rate limit to end.
+- A receipt is returned only once its block exists, and later reads see that block or a newer one.
+  Base returns receipts before their block is sealed, and a load balancer's nodes lag.
 - Events are requested in ranges that the node accepts, from nodes that have them (`log_reader`).
 - `check` examines all nodes. It excludes nodes of another chain and nodes that are more than
   `MAX_BLOCKS_BEHIND` blocks behind the best one, and includes recovered nodes again.
@@ -13,18 +15,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from rackstream.chain.abi import encode
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log
 from rackstream.chain.node import Node, Result, integer
+from rackstream.chain.refusals import is_behind
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, Receipt
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import (
+    BlockMissing,
     ChainBehind,
     ChainRateLimited,
     ChainTimeout,
@@ -35,7 +41,7 @@ from rackstream.errors import (
     Unavailable,
     WrongChain,
 )
-from rackstream.types import Address
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 ATTEMPTS = 3
 DEFAULT_TIMEOUT_SECONDS = 10.0
@@ -45,6 +51,16 @@ MAX_BLOCKS_BEHIND = 10
 confirmations that services wait for on public chains, so that switching nodes does not look like a
 reorganisation.
 """
+
+PINNED_SECONDS: Final = 120.0
+"""How long after a receipt the client names the block of each read, which costs a second request.
+No usable node lags that long.
+"""
+
+_LAG_PAUSES: Final = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
+"""Seconds between attempts to read a block that the nodes do not have yet."""
+
+_RECEIPT_POLL_SECONDS: Final = 0.25
 
 _RATE_LIMIT_PAUSES: Final = (1.0, 2.0, 4.0, 8.0)
 """Seconds between attempts to read past events, after all nodes refused because of rate limits."""
@@ -84,6 +100,12 @@ class ChainClient:
         self.log_readers = {node: LogReader(node, origin) for node in self.nodes}
         self._reported = self.nodes[0]
         self._on_switch = on_switch
+        # The local chain is a single node. It can be reset to an earlier block, and only its
+        # pending block has the time of a moved clock.
+        self._may_lag = chain_id != LOCAL_CHAIN_ID
+        self._newest_seen = -1
+        self._receipt_block = -1
+        self._pinned_until = 0.0
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
@@ -101,23 +123,28 @@ class ChainClient:
 
         Raises NodeRefused if the chain has no such block.
         """
-        tag = hex(which) if isinstance(which, int) else which
-        block = await self._read("eth_getBlockByNumber", [tag, False], _block)
+        at = await self._pin(which)
+        block = await self._read_block(at, "eth_getBlockByNumber", [_tag(at), False], _block)
         if block is None:
             raise NodeRefused("eth_getBlockByNumber", -32001, f"no block {which}")
+        if which == "latest":
+            self._newest_seen = max(self._newest_seen, block.number)
         return block
 
     async def code_at(self, address: Address) -> bytes:
         """The code at an address; empty if it is not a contract."""
-        return await self._read("eth_getCode", [address, "latest"], _bytes)
+        return await self._read_at("latest", "eth_getCode", address, _bytes)
 
     async def balance_of(self, address: Address) -> int:
         """An account's balance of the chain's native currency, in wei."""
-        return await self._read("eth_getBalance", [address, "latest"], integer)
+        return await self._read_at("latest", "eth_getBalance", address, integer)
 
     async def nonce_of(self, address: Address, at: str = "latest") -> int:
         """An account's next nonce; `at="pending"` includes the transactions in the pool."""
-        return await self._read("eth_getTransactionCount", [address, at], integer)
+        nonce = await self._read_at(at, "eth_getTransactionCount", address, integer)
+        if at == "pending" and self._is_pinned():
+            return max(nonce, await self._read("eth_getTransactionCount", [address, at], integer))
+        return nonce
 
     async def call(
         self,
@@ -132,12 +159,17 @@ class ChainClient:
 
         `gas` is for contracts of strangers: it limits their work and the length of the result.
         """
-        tag = hex(block) if isinstance(block, int) else block
-        return await self._read("eth_call", [_call_fields(to, data, sender, gas), tag], _bytes)
+        return await self._read_at(block, "eth_call", _call_fields(to, data, sender, gas), _bytes)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
         """The gas that a transaction would use now. Raises ContractReverted if it would revert."""
-        return await self._read("eth_estimateGas", [_call_fields(to, data, sender)], integer)
+        return await self.estimate(_call_fields(to, data, sender))
+
+    async def estimate(self, transaction: Mapping[str, str]) -> int:
+        """The same for any transaction in the format of JSON-RPC, such as a contract's creation."""
+        if self._is_pinned():
+            return await self._read_at("latest", "eth_estimateGas", transaction, integer)
+        return await self._read("eth_estimateGas", [transaction], integer)
 
     async def logs(
         self,
@@ -227,8 +259,40 @@ class ChainClient:
             raise
 
     async def receipt(self, tx_hash: bytes) -> Receipt | None:
-        """The receipt of a mined transaction; None while it is not mined."""
-        return await self._read("eth_getTransactionReceipt", [to_hex(tx_hash)], _receipt)
+        """The receipt of a mined transaction; None while it is not mined or only preconfirmed.
+
+        Waits until the receipt's block exists; raises BlockMissing if that takes over 15 seconds.
+        Later reads of this client see that block or a newer one.
+        """
+
+        async def ask(node: Node) -> Receipt | None:
+            found = await node.request("eth_getTransactionReceipt", [to_hex(tx_hash)], _receipt)
+            if found is not None and found.block_number > self._newest_seen:
+                newest = await node.request("eth_blockNumber", [], integer)
+                self._newest_seen = max(self._newest_seen, newest)
+                if found.block_number > newest:
+                    raise BlockMissing(node.host, found.block_number)
+            return found
+
+        receipt = await self._outwait_lag(ask)
+        if receipt is not None and receipt.block_number > self._receipt_block:
+            self._receipt_block = receipt.block_number
+            self._pinned_until = time.monotonic() + PINNED_SECONDS
+        return receipt
+
+    async def wait_for_receipt(self, tx_hash: bytes, seconds: float) -> Receipt | None:
+        """Poll for the receipt of a sent transaction; None if there is none after `seconds`.
+
+        It outlasts failures of the nodes, because the transaction may be mined all the same.
+        """
+        deadline = time.monotonic() + seconds
+        while True:
+            with suppress(Unavailable, NodeRefused):
+                if (receipt := await self.receipt(tx_hash)) is not None:
+                    return receipt
+            if time.monotonic() >= deadline:
+                return None
+            await asyncio.sleep(_RECEIPT_POLL_SECONDS)
 
     async def calldata(self, tx_hash: bytes, to: Address) -> bytes | None:
         """The calldata of a transaction to `to`; None if the node does not have the transaction or
@@ -246,6 +310,62 @@ class ChainClient:
         """Whether the transaction is pending in the node's pool."""
         found = await self.request("eth_getTransactionByHash", [to_hex(tx_hash)])
         return isinstance(found, dict) and found.get("blockNumber") is None
+
+    # -- nodes that lag ---------------------------------------------------------------------------
+
+    def _is_pinned(self) -> bool:
+        return self._may_lag and time.monotonic() < self._pinned_until
+
+    async def _pin(self, block: int | str) -> int | str:
+        """After a receipt, the number to read at instead of `latest` or `pending`. A node that lags
+        refuses a number, but answers for a name with its old state.
+        """
+        if block not in ("latest", "pending") or not self._is_pinned():
+            return block
+        newest = await self._read("eth_blockNumber", [], integer)
+        self._newest_seen = max(self._newest_seen, newest)
+        return max(newest, self._receipt_block)
+
+    async def _read_at(
+        self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
+    ) -> Result:
+        """Send a request for state, whose parameters are a subject and a block."""
+        at = await self._pin(block)
+        return await self._read_block(at, method, [subject, _tag(at)], read)
+
+    async def _read_block(
+        self,
+        block: int | str,
+        method: str,
+        parameters: Sequence[object],
+        read: Callable[[Any], Result],
+    ) -> Result:
+        """Send a request that names `block`. If the block is known to exist, wait for a node that
+        has it.
+        """
+        if isinstance(block, str) or block > self._newest_seen or not self._may_lag:
+            return await self._read(method, parameters, read)
+
+        async def ask(node: Node) -> Result:
+            try:
+                result = await node.request(method, parameters, read)
+            except NodeRefused as refusal:
+                if is_behind(refusal.reason):
+                    raise BlockMissing(node.host, block) from refusal
+                raise
+            if result is None:
+                raise BlockMissing(node.host, block)
+            return result
+
+        return await self._outwait_lag(ask)
+
+    async def _outwait_lag(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
+        for pause in _LAG_PAUSES:
+            try:
+                return await self._try_nodes(ask)
+            except BlockMissing:
+                await asyncio.sleep(pause)
+        return await self._try_nodes(ask)
 
     # -- the nodes --------------------------------------------------------------------------------
 
@@ -273,7 +393,7 @@ class ChainClient:
         for node in self._usable():
             try:
                 answer = await ask(node)
-            except EventsUnavailable as failure:
+            except (EventsUnavailable, BlockMissing) as failure:
                 # The node is still good for everything else.
                 failures.append(failure)
             except _FAILURES as failure:
@@ -336,11 +456,15 @@ async def _newest_block(node: Node) -> int | RackstreamError:
 
 def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
     """The error to raise: preferably a temporary one, because then a retry may succeed. Nodes
-    without old events will hardly get them.
+    without old events will hardly get them; a node that lags will soon catch up.
     """
     return min(
         failures,
-        key=lambda one: (not isinstance(one, Unavailable), isinstance(one, EventsUnavailable)),
+        key=lambda one: (
+            not isinstance(one, Unavailable),
+            isinstance(one, EventsUnavailable),
+            not isinstance(one, BlockMissing),
+        ),
     )
 
 
@@ -353,6 +477,10 @@ def _call_fields(
     if gas is not None:
         fields["gas"] = hex(gas)
     return fields
+
+
+def _tag(block: int | str) -> str:
+    return hex(block) if isinstance(block, int) else block
 
 
 def _bytes(data: str) -> bytes:
@@ -376,7 +504,8 @@ def _block(answer: Any) -> Block | None:
 
 
 def _receipt(answer: Any) -> Receipt | None:
-    if answer is None:
+    # A preconfirmation (Flashblocks) has no block hash yet, or one of zeros.
+    if answer is None or not any(_bytes(answer["blockHash"] or "0x")):
         return None
     created = answer.get("contractAddress")
     return Receipt(

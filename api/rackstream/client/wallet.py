@@ -5,7 +5,6 @@ Each transaction is awaited until it is mined. Amounts are in 10⁻⁶ dollars, 
 
 from __future__ import annotations
 
-import asyncio
 import secrets
 from typing import Final
 
@@ -22,8 +21,6 @@ from rackstream.errors import ChainTimeout, ContractReverted
 from rackstream.types import Address, Signature
 
 MINED_SECONDS: Final = 180.0
-
-_POLL_SECONDS: Final = 0.25
 
 # Other transactions may be mined after the estimate and raise the gas needed.
 _GAS_PERCENT: Final = 125
@@ -174,12 +171,9 @@ class Wallet:
         return await self._mined(signed.hash)
 
     async def _mined(self, tx_hash: bytes) -> Receipt:
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + MINED_SECONDS
-        while (receipt := await self._client.receipt(tx_hash)) is None:
-            if loop.time() > deadline:
-                raise ChainTimeout("the transaction", MINED_SECONDS)
-            await asyncio.sleep(_POLL_SECONDS)
+        receipt = await self._client.wait_for_receipt(tx_hash, MINED_SECONDS)
+        if receipt is None:
+            raise ChainTimeout("the transaction", MINED_SECONDS)
         if not receipt.succeeded:
             raise ContractReverted("Unknown", {"transaction": "0x" + tx_hash.hex()})
         return receipt

@@ -1,0 +1,113 @@
+"""Receipts that come before their block, and reads behind a load balancer whose nodes lag."""
+
+from __future__ import annotations
+
+import itertools
+import time
+
+import pytest
+
+from rackstream.chain.batches import BatchingClient
+from rackstream.chain.client import ChainClient
+from rackstream.errors import BlockMissing
+from rackstream.types import Address
+from tests.support.lagging import Lagging
+from tests.support.own_node import Node
+from tests.support.relay import Relay
+
+CHAIN_ID = 84532
+SENDER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")
+# Returns its own balance, and reverts while it has none, unless it is being paid.
+PURSE = Address("0x00000000000000000000000000000000000000E0")
+PURSE_CODE = "0x476007575f5ffd5b475f5260205ff3"
+
+
+@pytest.fixture(autouse=True)
+def no_pauses(monkeypatch):
+    monkeypatch.setattr("rackstream.chain.client._LAG_PAUSES", (0,) * 12)
+
+
+@pytest.fixture(scope="module")
+def paid():
+    """A node whose newest block, number 2, has a payment of 5 wei, and that transaction's hash."""
+    node = Node()
+    node.start(CHAIN_ID)
+    node.rpc("anvil_setCode", PURSE, PURSE_CODE)
+    node.rpc("evm_mine")
+    tx_hash = node.rpc("eth_sendTransaction", {"from": SENDER, "to": PURSE, "value": "0x5"})
+    while node.rpc("eth_getTransactionReceipt", tx_hash) is None:
+        time.sleep(0.01)
+    yield node, bytes.fromhex(tx_hash[2:])
+    node.kill()
+
+
+@pytest.fixture
+def tx_hash(paid):
+    return paid[1]
+
+
+@pytest.fixture
+async def relay(paid):
+    relay = Relay(paid[0].port)
+    await relay.start()
+    yield relay
+    await relay.close()
+
+
+@pytest.fixture(params=[ChainClient, BatchingClient])
+async def client(request, relay):
+    client = request.param(relay.url, chain_id=CHAIN_ID)
+    await client.connect()
+    yield client
+    await client.close()
+
+
+async def test_receipt__zero_block_hash__is_not_mined(client, relay, tx_hash):
+    relay.behaviour = Lagging([1], early_receipts=True, receipt_hash="0x" + "00" * 32)
+
+    assert await client.receipt(tx_hash) is None
+
+
+async def test_receipt__before_its_block__waits_for_the_sealed_one(client, relay, tx_hash):
+    relay.behaviour = Lagging([1] * 6, early_receipts=True, receipt_hash="0x" + "11" * 32)
+
+    receipt = await client.receipt(tx_hash)
+
+    assert receipt.block_hash == (await client.block()).hash
+
+
+async def test_receipt__block_never_comes__names_the_block(client, relay, tx_hash):
+    relay.behaviour = Lagging(itertools.repeat(1), early_receipts=True)
+
+    with pytest.raises(BlockMissing, match="does not have block 2 yet"):
+        await client.receipt(tx_hash)
+
+
+async def test_wait_for_receipt__nodes_fail_meanwhile__returns_it(client, relay, tx_hash):
+    relay.behaviour = Lagging([1] * 30, early_receipts=True)
+
+    assert (await client.wait_for_receipt(tx_hash, 600)).block_number == 2
+    assert await client.wait_for_receipt(bytes(32), 0) is None
+
+
+@pytest.mark.parametrize("lags", [(1, 1, 1, 0), (0, 1, 1)])
+async def test_reads__after_a_receipt__see_its_block(client, relay, tx_hash, lags):
+    await client.receipt(tx_hash)
+    relay.behaviour = Lagging(itertools.cycle(lags))
+
+    assert (await client.block()).number == 2
+    assert await client.balance_of(PURSE) == 5
+    assert await client.nonce_of(SENDER) == await client.nonce_of(SENDER, "pending") == 1
+    assert await client.estimate_gas(PURSE, b"", sender=SENDER) > 21_000
+    for block in ("latest", "pending", 2):
+        assert int.from_bytes(await client.call(PURSE, b"", block=block)) == 5
+
+
+async def test_call__first_node_lacks_the_block__asks_the_second(paid, relay, tx_hash):
+    client = ChainClient(relay.url, paid[0].url, chain_id=CHAIN_ID)
+    await client.receipt(tx_hash)
+    relay.behaviour = Lagging(itertools.repeat(1))
+
+    assert await client.balance_of(PURSE) == 5
+    assert client.node.url == relay.url
+    await client.close()
