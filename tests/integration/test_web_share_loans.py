@@ -19,7 +19,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.deployments import Deployment
 from rackstream.clock import ManualClock
 from rackstream.errors import ChainTimeout
-from rackstream.market.share_loans.loan_positions import ShareLoanReader
+from rackstream.features.share_loans.reader.positions import ShareLoanReader
 from rackstream.web.app import create_app
 from rackstream.web.rest.documented import EXAMPLES
 from tests.support.marketplace import Marketplace, open_marketplace

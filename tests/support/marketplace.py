@@ -17,7 +17,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.share_market import ShareOffer
+from rackstream.features.trades.contract import ShareOffer
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import deploy_share

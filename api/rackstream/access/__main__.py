@@ -22,9 +22,9 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.clock import ChainClock
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases
 from rackstream.clock import Clock, SystemClock
 from rackstream.errors import ConfigurationError, Unavailable
+from rackstream.features.leases.contract import Leases
 from rackstream.logs import log_as_json
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AccessSettings, ClockKind

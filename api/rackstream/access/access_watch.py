@@ -15,7 +15,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainBehind, ChainError, Unavailable
-from rackstream.market.lease_reader import LeaseReader
+from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.types import ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)

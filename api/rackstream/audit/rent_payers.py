@@ -12,10 +12,10 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.lease_contract import Leases
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.leases.contract import Leases
 from rackstream.types import Address, ClusterId
 
 

@@ -31,7 +31,6 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.lease_contract import Leases
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.revenue_audit import AuditedHour, Payment, Relation, hours_of
@@ -39,6 +38,7 @@ from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import Oversized, UnknownCluster
+from rackstream.features.leases.contract import Leases
 from rackstream.types import Address, ClusterId, Epoch
 
 PARALLEL: Final = 8

@@ -193,3 +193,9 @@ def offering_in(client: ChainClient, deployment: Deployment) -> Offering | None:
     """The deployment's Offering; None if it has none."""
     record = offering_record(deployment)
     return None if record is None else Offering(client, record.address)
+
+
+def first_block(deployment: Deployment) -> int:
+    """The block of the deployment's Offering, before which no cluster had a Vehicle."""
+    record = offering_record(deployment)
+    return 0 if record is None else record.block

@@ -17,17 +17,17 @@ import httpx
 
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Stablecoin
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import LeaseOffer
-from rackstream.chain.share_market import ShareOffer, share_market_in
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.errors import NoStatement
+from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
+from rackstream.features.trades.contract import ShareOffer, share_market_in
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import SHARE, LocalCluster
 from rackstream.localnet.local_chain import LocalChain
-from rackstream.market.lease_reader import LeaseReader
-from rackstream.market.statement_collector import AgreedStatement, StatementCollector
 from rackstream.recordings.gpu_trace import Trace, TraceSeries
 from rackstream.types import Epoch
 

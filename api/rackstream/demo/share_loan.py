@@ -15,8 +15,8 @@ from functools import partial
 
 from rackstream.chain.contracts import ClusterShare, IdentityRegistry, Stablecoin
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_loans import LoanOffer, ShareLoanId, ShareLoans
 from rackstream.chain.views import EARNED_SCALE
+from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, ShareLoans
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import SHARE, LocalCluster

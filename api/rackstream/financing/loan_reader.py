@@ -9,8 +9,9 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import Facility, Vehicle, offering_in
+from rackstream.chain.finance_contracts import Facility, Vehicle, first_block, offering_in
 from rackstream.chain.finance_views import Financing, Hardware, LendingLimit, LoanState
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_service import (
     PERIOD_SECONDS,
@@ -20,7 +21,6 @@ from rackstream.domain.revenue.debt_service import (
     loan_to_value_up,
 )
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.financing.followed_events import FollowedEvents, first_block
 from rackstream.types import Address, ClusterId, Epoch
 
 _LEAST_SECONDS: Final = 86_400

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import Vehicle, offering_in
+from rackstream.chain.finance_contracts import Vehicle, first_block, offering_in
 from rackstream.chain.finance_views import (
     Hardware,
     OfferingState,
@@ -15,7 +15,7 @@ from rackstream.chain.finance_views import (
     OfferingTotals,
     Subscription,
 )
-from rackstream.financing.followed_events import FollowedEvents, first_block
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.types import Address, ClusterId
 
 

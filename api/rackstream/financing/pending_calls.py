@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import Vehicle
+from rackstream.chain.finance_contracts import Vehicle, first_block
 from rackstream.chain.finance_views import Consent, Office
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted
-from rackstream.financing.followed_events import FollowedEvents, first_block
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50

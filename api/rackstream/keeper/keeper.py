@@ -24,11 +24,11 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, NotStarted, RackstreamError, StoreUnavailable, Unavailable
+from rackstream.features.leases.contract import Leases
 from rackstream.keeper.finance_watch import FinanceWatch
 from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics

@@ -19,18 +19,17 @@ import structlog
 
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import NoStatement
+from rackstream.features.leases.contract import Leases
+from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
+from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_tasks import PlannedTasks
 from rackstream.keeper.tasks import REPORTERS_SECONDS, Task
-from rackstream.market.lease_book import LeaseBook
-from rackstream.market.lease_reader import LeaseReader
-from rackstream.market.statement_collector import StatementCollector
 from rackstream.service.transactions.sender import Call
 from rackstream.types import Address, ClusterId, Epoch
 

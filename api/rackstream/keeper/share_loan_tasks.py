@@ -18,16 +18,16 @@ import structlog
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_loans import ShareLoans
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted
+from rackstream.features.share_loans.contract import ShareLoans
+from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
+from rackstream.features.share_loans.reader.positions import ShareLoanReader
 from rackstream.formatting import dollars, utc
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_tasks import PlannedTasks
 from rackstream.keeper.tasks import Task
-from rackstream.market.share_loans.loan_book import LoanHistory, ShareLoanBook
-from rackstream.market.share_loans.loan_positions import ShareLoanReader
 from rackstream.service.transactions.sender import Call
 from rackstream.types import EPOCH_SECONDS, Address
 

@@ -25,7 +25,7 @@ from rackstream.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from rackstream.market.lease_reader import LeaseReader
+from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.oracle.monitoring.gauges import Gauges
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS, Health
 from rackstream.oracle.monitoring.metrics import Metrics

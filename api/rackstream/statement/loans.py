@@ -18,11 +18,10 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.finance_contracts import Facility
+from rackstream.chain.finance_contracts import Facility, first_block
 from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.financing.followed_events import first_block
 from rackstream.financing.loan_reader import LoanReader
 from rackstream.financing.offering_reader import OfferingReader
 from rackstream.formatting import SECONDS_A_DAY

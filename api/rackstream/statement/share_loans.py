@@ -16,8 +16,8 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader, position_of
-from rackstream.chain.share_loans import RepaymentSource, ShareLoanId, ShareLoans
 from rackstream.domain.signing.eip712 import address_word, word
+from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId, ShareLoans
 from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
 from rackstream.types import Address, ClusterId, Digest
 

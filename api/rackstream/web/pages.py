@@ -24,8 +24,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import offering_record
 from rackstream.chain.networks import network_name
-from rackstream.chain.share_loans import ShareLoans
-from rackstream.chain.share_market import ShareMarket
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import parse_address
@@ -40,8 +38,10 @@ from rackstream.errors import (
     UnknownCluster,
     WrongChain,
 )
-from rackstream.market.share_loans.loan_wording import describe_event, describe_phase
-from rackstream.market.trade_wording import share_count
+from rackstream.features.share_loans.contract import ShareLoans
+from rackstream.features.share_loans.messages import describe_event, describe_phase
+from rackstream.features.trades.contract import ShareMarket
+from rackstream.features.trades.messages import share_count
 from rackstream.service.web.problems import status_of
 from rackstream.service.web.request_log import RequestLog
 from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone

@@ -14,7 +14,7 @@ import pytest
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import MARKET
-from rackstream.market.lease_reader import LeaseReader
+from rackstream.features.leases.reader.book import LeaseReader
 from tests.support.own_node import Node
 
 CHAIN_ID = 84_532

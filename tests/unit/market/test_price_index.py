@@ -6,7 +6,7 @@ from dataclasses import replace
 from random import Random
 from statistics import median_low
 
-from rackstream.market.price_index import IndexedLease, gpu_prices
+from rackstream.features.leases.reader.price_index import IndexedLease, gpu_prices
 
 
 def test_median__random_leases__is_that_of_the_unrelated_gpu_hours() -> None:

@@ -10,7 +10,7 @@ import pytest
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.signatures import Signer, recover
 from rackstream.errors import NoStatement
-from rackstream.market.statement_collector import StatementCollector
+from rackstream.features.leases.reader.statements import StatementCollector
 from tests.support.gpu_leases import NOAH, START, answer_of, lease_of
 
 DOMAIN = leases_domain(31337, NOAH)

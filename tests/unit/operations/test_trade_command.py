@@ -9,9 +9,9 @@ import click
 import pytest
 from ape import chain
 
-from rackstream.chain.share_market import ShareOffer
 from rackstream.errors import ContractReverted
-from rackstream.market.trade_wording import TradeRefused
+from rackstream.features.trades.contract import ShareOffer
+from rackstream.features.trades.messages import TradeRefused
 from rackstream.operations.deployment.network import simulate
 from rackstream.operations.trading.trader import Trader
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace

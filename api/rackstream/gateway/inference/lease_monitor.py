@@ -14,9 +14,8 @@ from rackstream.clock import Clock
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainError, Unavailable
+from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.gateway.inference.fleet import Fleet
-from rackstream.market.lease_book import LeaseBook
-from rackstream.market.lease_reader import LeaseReader
 from rackstream.types import ClusterId, GpuId
 
 _log = structlog.get_logger(__name__)

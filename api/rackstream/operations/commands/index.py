@@ -18,7 +18,7 @@ def cli(model: str | None, region: str | None, with_leases: bool, deployments: P
 
     Every input is an event on chain, so anybody can compute it again.
     """
-    from rackstream.market.price_index import METHOD, gpu_prices
+    from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
     from rackstream.operations.console import index_tables
     from rackstream.operations.console.investor_verbs import standard_output
 

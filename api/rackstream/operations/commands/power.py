@@ -124,7 +124,7 @@ def _settle(
 def _curtail(
     record: Record, cluster_id: int, account: str | None, yes: bool, given: dict[str, Any]
 ) -> None:
-    from rackstream.market.curtailments import Curtailment
+    from rackstream.features.leases.reader.curtailments import Curtailment
     from rackstream.operations.power import curtailing
     from rackstream.operations.power.power_bill import period_of, require_operator
     from rackstream.operations.power.power_tables import kilowatt_hours

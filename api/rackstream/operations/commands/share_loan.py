@@ -19,8 +19,8 @@ from rackstream.operations.command_line import (
 )
 
 if TYPE_CHECKING:
-    from rackstream.market.plans import TradePlan
-    from rackstream.market.share_loans.loan_desk import ShareLoanDesk
+    from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+    from rackstream.features.trades.plans import TradePlan
     from rackstream.operations.trading.loan_party import ShareLoanParty
 
 _OWN_LOAN: Final = ("cluster",), ("borrower",)
@@ -108,8 +108,8 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
 
 
 async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> TradePlan:
-    from rackstream.market.plans import DEFAULT_HOURS
-    from rackstream.market.share_loans import borrower_plans, buyer_plans, lender_plans
+    from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
+    from rackstream.features.trades.plans import DEFAULT_HOURS
 
     hours = given["hours"] or DEFAULT_HOURS
     if action == "offer":
@@ -156,7 +156,7 @@ async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> Trad
 
 def _send(party: ShareLoanParty, plan: TradePlan) -> bool:
     """Whether the transaction ended a loan."""
-    from rackstream.market.share_loans.loan_wording import describe_outcome
+    from rackstream.features.share_loans.messages import describe_outcome
 
     events = party.send(plan)
     click.echo(describe_outcome(events))
@@ -166,7 +166,7 @@ def _send(party: ShareLoanParty, plan: TradePlan) -> bool:
 
 def _release(party: ShareLoanParty, given: dict[str, Any]) -> None:
     """A transaction of its own, so that no obstacle to it can delay the repayment."""
-    from rackstream.market.share_loans.loan_wording import ShareLoanRefused
+    from rackstream.features.share_loans.messages import ShareLoanRefused
 
     try:
         plan = party.ask(lambda desk: _plan(desk, "release", given))

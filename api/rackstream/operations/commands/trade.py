@@ -49,9 +49,8 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
     is taken, and then move together. If a trade would be refused, the command names the reason and
     the nearest numbers of shares that would pass, and signs nothing.
     """
-    from rackstream.market.plans import DEFAULT_HOURS
-    from rackstream.market.trade_planner import OfferDraft
-    from rackstream.market.trade_wording import describe_outcome
+    from rackstream.features.trades.messages import describe_outcome
+    from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft
     from rackstream.operations.console.investor_verbs import standard_output
     from rackstream.operations.console.trade_verbs import TradeVerbs
     from rackstream.operations.trading.signing import confirm_plan

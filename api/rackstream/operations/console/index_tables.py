@@ -1,4 +1,4 @@
-"""Shows the price index of `rackstream.market.price_index`, and its inputs."""
+"""Shows the price index of `rackstream.features.leases.reader.price_index`, and its inputs."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from rich.table import Table
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import Block
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.reader.price_index import GpuPrice, IndexedLease, NewLeaseReader
 from rackstream.formatting import price, units, utc
-from rackstream.market.lease_reader import LeaseReader
-from rackstream.market.price_index import GpuPrice, IndexedLease, NewLeaseReader
 from rackstream.operations.console.tables import numbers, table_of
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record

@@ -23,9 +23,9 @@ from rich.table import Table
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.errors import NotFound, UnknownCluster
+from rackstream.features.share_loans.messages import describe_phase
+from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.formatting import dollars, percent, shares, units
-from rackstream.market.share_loans.loan_positions import LoanPosition
-from rackstream.market.share_loans.loan_wording import describe_phase
 from rackstream.operations import sweeps
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.console import payment_trace, revenue_audit, statements, views

@@ -11,12 +11,12 @@ from rich.table import Table
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.features.share_loans.messages import describe_event, describe_phase, rate
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.reader.positions import FundedLoanOffer, LoanPosition
+from rackstream.features.share_loans.reader.share_value import ShareValue, ShareValueReader
+from rackstream.features.trades.reader import short_id
 from rackstream.formatting import price, shares, utc
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_positions import FundedLoanOffer, LoanPosition
-from rackstream.market.share_loans.loan_wording import describe_event, describe_phase, rate
-from rackstream.market.share_loans.share_value import ShareValue, ShareValueReader
-from rackstream.market.share_offers import short_id
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.command_line import open_record
 from rackstream.operations.console.tables import numbers, table_of

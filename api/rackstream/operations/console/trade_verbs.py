@@ -9,9 +9,9 @@ from typing import Final, TypeVar
 from rich.console import Console
 
 from rackstream.chain.client import ChainClient
+from rackstream.features.trades.plans import next_block_time
+from rackstream.features.trades.reader import ShareOfferReader, of_cluster, short_id
 from rackstream.formatting import price, shares, utc
-from rackstream.market.plans import next_block_time
-from rackstream.market.share_offers import ShareOfferReader, of_cluster, short_id
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.command_line import open_record
 from rackstream.operations.console.tables import numbers, table_of

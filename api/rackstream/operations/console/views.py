@@ -23,8 +23,12 @@ from rackstream.chain.views import (
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.share_loans.reader.positions import (
+    ChainMoment,
+    LoanPosition,
+    ShareLoanReader,
+)
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.market.share_loans.loan_positions import ChainMoment, LoanPosition, ShareLoanReader
 from rackstream.operations.clusters import ZERO_ADDRESS, require_cluster
 from rackstream.operations.deployment.network import newest_time, query_chain
 from rackstream.operations.deployment.record import Record

@@ -18,12 +18,12 @@ import click
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.lease_contract import LeaseOffer
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.ssh_key import MAX_KEY_BYTES, SshKey, parse_ssh_key
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Malformed
+from rackstream.features.leases.contract import LeaseOffer
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.operations import gpu_manifests
 from rackstream.operations.command_line import confirm, signer

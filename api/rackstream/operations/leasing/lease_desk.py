@@ -11,16 +11,15 @@ from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
 from ape.exceptions import ContractLogicError
 
-from rackstream.chain.lease_contract import LeaseOffer, Leases
 from rackstream.chain.views import ClusterSpec, cluster_spec
 from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.leases.ssh_key import SshKey
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted, NoStatement, NotFound
-from rackstream.market.lease_book import LeaseBook, PostedLeaseOffer
-from rackstream.market.lease_reader import LeaseReader
-from rackstream.market.statement_collector import AgreedStatement, StatementCollector
+from rackstream.features.leases.contract import LeaseOffer, Leases
+from rackstream.features.leases.reader.book import LeaseBook, LeaseReader, PostedLeaseOffer
+from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
 from rackstream.operations.deployment.network import query_chain, simulate
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import instance

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.lease_contract import LeaseOffer
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import ContractReverted, InvalidInput
+from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.formatting import utc
-from rackstream.market.lease_book import PostedLeaseOffer
 from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.system import System
 from rackstream.types import EPOCH_SECONDS

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.lease_contract import LeaseOffer
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.errors import InvalidInput
+from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.reader.book import LeaseBook, PostedLeaseOffer
 from rackstream.formatting import dollars, percent, utc
-from rackstream.market.lease_book import LeaseBook, PostedLeaseOffer
 from rackstream.operations.leasing.lease_desk import OFFER_ID_DIGITS
 from rackstream.operations.leasing.lease_refusals import hour_text
 from rackstream.types import BPS, Epoch

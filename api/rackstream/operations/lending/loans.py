@@ -9,9 +9,9 @@ from typing import Final
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.chain.finance_contracts import first_block
 from rackstream.chain.finance_views import HoldingRefusal, LendingLimit
 from rackstream.errors import NotFound
-from rackstream.financing.followed_events import first_block
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
 from rackstream.operations.deployment.network import newest_time

@@ -13,9 +13,9 @@ from ape.api import AccountAPI
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import cluster_spec
 from rackstream.errors import Conflict, InvalidInput, NotFound, OutOfRange
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
 from rackstream.formatting import utc
-from rackstream.market.curtailments import Curtailment, CurtailmentReader
-from rackstream.market.lease_reader import LeaseReader
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record

@@ -9,10 +9,10 @@ from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.share_loans import ShareLoans
 from rackstream.errors import NotFound
-from rackstream.market.plans import TradePlan
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
+from rackstream.features.share_loans.contract import ShareLoans
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.trades.plans import TradePlan
 from rackstream.operations import admission
 from rackstream.operations.deployment.network import newest_time, query_chain
 from rackstream.operations.deployment.record import Record

@@ -13,7 +13,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.errors import ChainUnavailable
-from rackstream.market.plans import TradePlan, TradeStep
+from rackstream.features.trades.plans import TradePlan, TradeStep
 from rackstream.operations.command_line import confirm
 from rackstream.operations.deployment.network import query_chain
 

@@ -1,4 +1,4 @@
-"""Signs and sends what `rackstream.market.trade_planner` plans."""
+"""Signs and sends what `rackstream.features.trades.plans` plans."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import TypeVar
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.market.plans import TradePlan
-from rackstream.market.trade_planner import OfferDraft, TradePlanner
+from rackstream.features.trades.plans import OfferDraft, TradePlan, TradePlanner
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.trading.signing import send_plan

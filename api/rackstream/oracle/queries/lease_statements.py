@@ -26,8 +26,7 @@ from rackstream.domain.leases.lease_statement import LeaseStatement, leases_doma
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.rules import RULES, RuleSchedule
 from rackstream.errors import ChainError, NotFound, NothingToState, Unavailable
-from rackstream.market.lease_book import LeaseBook
-from rackstream.market.lease_reader import LeaseReader
+from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.queries.reports import ReportQueries
 from rackstream.oracle.samples.ingest import Ingest

@@ -10,12 +10,11 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.market.curtailments import Curtailment, CurtailmentReader
-from rackstream.market.lease_book import LeaseBook
-from rackstream.market.lease_reader import LeaseReader
-from rackstream.market.price_index import IndexedLease, NewLeaseReader
-from rackstream.market.share_offers import CoveredOffer, ShareOfferReader, ShareTrade
-from rackstream.market.trade_planner import TradePlanner
+from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
+from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
+from rackstream.features.leases.reader.price_index import IndexedLease, NewLeaseReader
+from rackstream.features.trades.plans import TradePlanner
+from rackstream.features.trades.reader import CoveredOffer, ShareOfferReader, ShareTrade
 from rackstream.types import Address
 from rackstream.web.shared import SharedByKey
 

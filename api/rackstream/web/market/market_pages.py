@@ -10,10 +10,10 @@ from fastapi import APIRouter, Request, Response
 from starlette.exceptions import HTTPException
 
 from rackstream.domain.signing.codec import parse_address
+from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
+from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
+from rackstream.features.trades.reader import best_price, of_cluster
 from rackstream.formatting import add_up_in_cents
-from rackstream.market.plans import DEFAULT_HOURS, MAX_HOURS
-from rackstream.market.price_index import METHOD, gpu_prices
-from rackstream.market.share_offers import best_price, of_cluster
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.market.page_requests import ROWS, cluster_page, open_site, parse_number
 from rackstream.web.share_loans.loan_readings import share_loans_of

@@ -8,9 +8,8 @@ from fastapi import APIRouter, Request, Response
 
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address
-from rackstream.market.plans import DEFAULT_HOURS
-from rackstream.market.trade_planner import OfferDraft
-from rackstream.market.trade_wording import describe_outcome, describe_revert
+from rackstream.features.trades.messages import describe_outcome, describe_revert
+from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.market.wallet_steps import chosen, next_step, outcome_of, typed
 from rackstream.web.wallet_routes import ProblemRoute, parse_clusters

@@ -10,8 +10,8 @@ from fastapi import Response
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.errors import ContractReverted, Malformed
-from rackstream.market.plans import TradePlan
-from rackstream.market.trade_wording import TradeRefused
+from rackstream.features.trades.messages import TradeRefused
+from rackstream.features.trades.plans import TradePlan
 from rackstream.web.wallet_actions import NO_REASON, Outcome, PreparedTransaction, revert_of
 from rackstream.web.wallet_routes import followed, prepared
 

@@ -8,9 +8,9 @@ from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.market.curtailments import Curtailment
-from rackstream.market.price_index import GpuPrice
-from rackstream.market.share_offers import CoveredOffer, ShareTrade
+from rackstream.features.leases.reader.curtailments import Curtailment
+from rackstream.features.leases.reader.price_index import GpuPrice
+from rackstream.features.trades.reader import CoveredOffer, ShareTrade
 from rackstream.types import EPOCH_SECONDS
 from rackstream.web.rest import market_schemas as schemas
 from rackstream.web.rest.responses import answer_block

@@ -7,8 +7,13 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Path, Query, Request, Response
 
 from rackstream.domain.signing.codec import parse_address
-from rackstream.market.price_index import MIN_LEASES, MIN_LESSEES, WINDOW_DAYS, gpu_prices
-from rackstream.market.share_offers import of_cluster
+from rackstream.features.leases.reader.price_index import (
+    MIN_LEASES,
+    MIN_LESSEES,
+    WINDOW_DAYS,
+    gpu_prices,
+)
+from rackstream.features.trades.reader import of_cluster
 from rackstream.types import UINT32_MAX
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.rest import market_responses as responses

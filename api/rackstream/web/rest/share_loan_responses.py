@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from rackstream.domain.signing.codec import to_hex
-from rackstream.market.share_loans.loan_book import LoanEntry
-from rackstream.market.share_loans.loan_positions import FundedLoanOffer, LoanPosition
-from rackstream.market.share_loans.loan_wording import describe_event
+from rackstream.features.share_loans.messages import describe_event
+from rackstream.features.share_loans.reader.book import LoanEntry
+from rackstream.features.share_loans.reader.positions import FundedLoanOffer, LoanPosition
 from rackstream.web.rest import share_loan_schemas as schemas
 
 

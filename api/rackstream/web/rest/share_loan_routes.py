@@ -6,9 +6,9 @@ from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
-from rackstream.chain.share_loans import ShareLoanId
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import NotFound
+from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.types import UINT32_MAX
 from rackstream.web.rest import share_loan_responses as responses
 from rackstream.web.rest import share_loan_schemas as schemas

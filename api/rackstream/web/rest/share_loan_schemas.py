@@ -6,7 +6,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from rackstream.market.share_loans.loan_positions import LoanPhase
+from rackstream.features.share_loans.reader.positions import LoanPhase
 from rackstream.service.web.cluster_models import Account, BigInteger, Bps, Hash
 from rackstream.service.web.openapi import Model
 from rackstream.web.rest.schemas import AnswerBlock

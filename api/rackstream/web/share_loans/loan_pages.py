@@ -8,9 +8,9 @@ from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
-from rackstream.chain.share_loans import START_MULTIPLE, ShareLoanId
 from rackstream.domain.signing.codec import parse_address
-from rackstream.market.plans import DEFAULT_HOURS, MAX_HOURS
+from rackstream.features.share_loans.contract import START_MULTIPLE, ShareLoanId
+from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
 from rackstream.web.market.page_requests import ROWS, cluster_page, open_site, parse_number
 from rackstream.web.share_loans.loan_readings import share_loans_of
 

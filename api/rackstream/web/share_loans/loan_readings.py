@@ -16,20 +16,20 @@ from fastapi import Request
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_loans import ShareLoanId, ShareLoans
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ChainError, NotFound, Unavailable, reason_of
-from rackstream.market.share_loans.loan_book import LoanHistory, ShareLoanBook
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_positions import (
+from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
+from rackstream.features.share_loans.reader.positions import (
     ChainMoment,
     FundedLoanOffer,
     LoanPosition,
     ShareLoanReader,
 )
-from rackstream.market.share_loans.share_value import ShareValue
-from rackstream.market.share_offers import ShareOfferReader
+from rackstream.features.share_loans.reader.share_value import ShareValue
+from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.types import Address, ClusterId
 from rackstream.web.shared import SharedByKey, Turns
 

@@ -10,19 +10,19 @@ from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
-from rackstream.chain.share_loans import ShareLoanId
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Malformed, NotFound
-from rackstream.formatting import UNIT, price
-from rackstream.market.plans import DEFAULT_HOURS, TradePlan
-from rackstream.market.share_loans import borrower_plans, buyer_plans, lender_plans
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_wording import (
+from rackstream.features.share_loans.contract import ShareLoanId
+from rackstream.features.share_loans.messages import (
     ShareLoanRefused,
     describe_outcome,
     describe_revert,
 )
+from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.trades.plans import DEFAULT_HOURS, TradePlan
+from rackstream.formatting import UNIT, price
 from rackstream.web.market.wallet_steps import chosen, next_step, outcome_of, typed
 from rackstream.web.share_loans.loan_readings import share_loans_of
 from rackstream.web.wallet_routes import ProblemRoute, parse_clusters

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.lease_contract import LeaseOffer
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.features.leases.contract import LeaseOffer
 from rackstream.operations.leasing.lease_desk import LeaseDesk
 from rackstream.types import STILL_IN_SERVICE_MS, ZERO_DIGEST
 from tests.support.gpu_leases import MIRA

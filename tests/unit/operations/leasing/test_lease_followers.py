@@ -11,16 +11,16 @@ from ape import chain
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
-from rackstream.chain.lease_contract import Leases
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
+from rackstream.features.leases.contract import Leases
+from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
 from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics
-from rackstream.market.lease_reader import LeaseReader
 from rackstream.operations.console.revenue_audit import read_hours
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain

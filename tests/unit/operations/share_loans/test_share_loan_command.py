@@ -8,11 +8,11 @@ import click
 import pytest
 from ape import chain
 
-from rackstream.chain.share_loans import ShareLoanId
 from rackstream.errors import ContractReverted, NotFound, UnknownCluster
+from rackstream.features.share_loans.contract import ShareLoanId
+from rackstream.features.share_loans.messages import ShareLoanRefused
+from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
 from rackstream.formatting import price
-from rackstream.market.share_loans.buyer_plans import plan_purchase
-from rackstream.market.share_loans.loan_wording import ShareLoanRefused
 from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.network import simulate
 from rackstream.operations.trading.loan_party import ShareLoanParty

@@ -8,9 +8,9 @@ import pytest
 from ape import chain
 
 from rackstream.chain.client import ChainClient
+from rackstream.features.share_loans.reader.share_value import ShareValueReader
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.share_loan_tasks import ShareLoanTaskFinder
-from rackstream.market.share_loans.share_value import ShareValueReader
 from tests.support.marketplace import FUNDS
 from tests.support.scenario import SHARE, USD, default_spec
 from tests.support.share_loans import DAY, lend_to_ada, loans_of, of_ada, pass_days, stream_income

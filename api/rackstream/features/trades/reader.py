@@ -17,11 +17,11 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_market import ShareMarket, ShareOffer
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
-from rackstream.financing.followed_events import FollowedEvents
+from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.types import Address, ClusterId
 
 ID_DIGITS: Final = 20

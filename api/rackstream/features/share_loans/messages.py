@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
-from rackstream.chain.share_loans import LoanOffer, RepaymentSource
 from rackstream.errors import Conflict, ContractReverted
+from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource
+from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
+from rackstream.features.trades.messages import EXPIRED, NOT_OPEN, share_count
+from rackstream.features.trades.reader import short_id
 from rackstream.formatting import percent, price, utc
-from rackstream.market.share_loans.loan_positions import LoanPhase, LoanPosition
-from rackstream.market.share_offers import short_id
-from rackstream.market.trade_wording import EXPIRED, NOT_OPEN, share_count
 
 _Sentence = Callable[[Mapping[str, Any]], str]
 

@@ -13,20 +13,19 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_loans import ShareLoanId, ShareLoans
 from rackstream.errors import ContractReverted, NotFound, UnknownCluster
-from rackstream.formatting import price
-from rackstream.market.plans import NEXT_BLOCK, TradePlan, TradeStep
-from rackstream.market.share_loans import loan_wording as words
-from rackstream.market.share_loans.loan_book import ShareLoanBook
-from rackstream.market.share_loans.loan_positions import (
+from rackstream.features.share_loans import messages as words
+from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.features.share_loans.messages import ShareLoanRefused
+from rackstream.features.share_loans.reader.book import ShareLoanBook
+from rackstream.features.share_loans.reader.positions import (
     ChainMoment,
     LoanPosition,
     ShareLoanReader,
 )
-from rackstream.market.share_loans.loan_wording import ShareLoanRefused
-from rackstream.market.trade_check import money_obstacle
-from rackstream.market.trade_wording import BLOCKED
+from rackstream.features.trades.messages import BLOCKED
+from rackstream.features.trades.plans import NEXT_BLOCK, TradePlan, TradeStep, money_obstacle
+from rackstream.formatting import price
 from rackstream.types import Address, ClusterId
 
 

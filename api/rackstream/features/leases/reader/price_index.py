@@ -18,11 +18,11 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import RelatedParties
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.financing.followed_events import FollowedEvents
+from rackstream.features.leases.reader.book import LeaseBook
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.market.lease_book import LeaseBook
 from rackstream.types import Address, ClusterId
 
 WINDOW_DAYS: Final = 30

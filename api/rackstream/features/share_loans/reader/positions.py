@@ -18,13 +18,11 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_loans import ShareLoans, StoredShareLoan
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
-from rackstream.financing.followed_events import FollowedEvents
-from rackstream.formatting import UNIT
-from rackstream.market.plans import NEXT_BLOCK, next_block_time
-from rackstream.market.share_loans.loan_book import (
+from rackstream.features.share_loans.contract import ShareLoans, StoredShareLoan
+from rackstream.features.share_loans.reader.book import (
     LENDER_EVENTS,
     LOAN_EVENTS,
     OFFER_EVENTS,
@@ -32,8 +30,10 @@ from rackstream.market.share_loans.loan_book import (
     PostedLoanOffer,
     ShareLoanBook,
 )
-from rackstream.market.share_loans.share_value import ShareValueReader
-from rackstream.market.share_offers import ShareOfferReader
+from rackstream.features.share_loans.reader.share_value import ShareValueReader
+from rackstream.features.trades.plans import NEXT_BLOCK, next_block_time
+from rackstream.features.trades.reader import ShareOfferReader
+from rackstream.formatting import UNIT
 from rackstream.types import Address
 
 _PARALLEL: Final = 8

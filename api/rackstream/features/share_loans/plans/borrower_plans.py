@@ -5,9 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ClusterShare
-from rackstream.chain.share_loans import RepaymentSource, ShareLoanId
-from rackstream.formatting import UNIT, dollars, price, shares, utc
-from rackstream.market.plans import (
+from rackstream.features.share_loans import messages as words
+from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId
+from rackstream.features.share_loans.messages import ShareLoanRefused
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.reader.book import PostedLoanOffer
+from rackstream.features.trades.messages import describe_rule, share_count
+from rackstream.features.trades.plans import (
     DEFAULT_HOURS,
     MAX_HOURS,
     NEXT_BLOCK,
@@ -16,11 +20,7 @@ from rackstream.market.plans import (
     find_offer,
     require_ranges,
 )
-from rackstream.market.share_loans import loan_wording as words
-from rackstream.market.share_loans.loan_book import PostedLoanOffer
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_wording import ShareLoanRefused
-from rackstream.market.trade_wording import describe_rule, share_count
+from rackstream.formatting import UNIT, dollars, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365

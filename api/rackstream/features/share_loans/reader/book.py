@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.share_loans import LoanOffer, RepaymentSource, ShareLoanId
+from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address
 

@@ -5,19 +5,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.share_loans import START_MULTIPLE, LoanOffer, RepaymentSource, ShareLoanId
-from rackstream.formatting import SECONDS_A_DAY, price, utc
-from rackstream.market.plans import (
+from rackstream.features.share_loans import messages as words
+from rackstream.features.share_loans.contract import (
+    START_MULTIPLE,
+    LoanOffer,
+    RepaymentSource,
+    ShareLoanId,
+)
+from rackstream.features.share_loans.messages import ShareLoanRefused
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.trades.plans import (
     DEFAULT_HOURS,
     MAX_HOURS,
     TradePlan,
     find_offer,
     require_ranges,
 )
-from rackstream.market.share_loans import loan_wording as words
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_wording import ShareLoanRefused
-from rackstream.market.share_offers import short_id
+from rackstream.features.trades.reader import short_id
+from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
 
 

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from rackstream.chain.contracts import Contract, DecodedEvent
-from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import offering_record
 
 _STEP_BLOCKS: Final = 2_000
 """Read before the progress is kept, so that a failure does not start the search again."""
@@ -17,12 +15,6 @@ _SETTLED_BLOCKS: Final = 64
 """The events of younger blocks are read again each time: a reorganisation can remove them, and a
 node that is behind does not have all of them.
 """
-
-
-def first_block(deployment: Deployment) -> int:
-    """The block of the deployment's Offering, before which no cluster had a Vehicle."""
-    record = offering_record(deployment)
-    return 0 if record is None else record.block
 
 
 class FollowedEvents:

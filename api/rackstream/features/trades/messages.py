@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.share_market import ShareOffer
 from rackstream.errors import Conflict, ContractReverted
+from rackstream.features.trades.contract import ShareOffer
+from rackstream.features.trades.reader import short_id
 from rackstream.formatting import UNIT, price, shares, utc
-from rackstream.market.share_offers import short_id
 from rackstream.types import Address
 
 RETIRED: Final = "The cluster is retired: its shares are no longer traded."

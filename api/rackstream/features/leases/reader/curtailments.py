@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.lease_contract import Leases
-from rackstream.financing.followed_events import FollowedEvents
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.features.leases.contract import Leases
 
 
 @dataclass(frozen=True, slots=True)

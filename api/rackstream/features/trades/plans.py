@@ -1,8 +1,13 @@
-"""Encodes the transactions that post, take and cancel offers, for commands and wallets alike."""
+"""Plans the transactions that post, take and cancel offers of shares."""
 
 from __future__ import annotations
 
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import Final, Protocol, TypeVar
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import (
@@ -10,28 +15,38 @@ from rackstream.chain.contracts import (
     ClusterRegistry,
     ClusterShare,
     HolderDesk,
+    IdentityRegistry,
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.share_market import ShareMarket, ShareOffer, share_market_in
 from rackstream.chain.views import ClusterStatus
-from rackstream.errors import ContractReverted, NotFound, UnknownCluster
-from rackstream.formatting import price, shares
-from rackstream.market import trade_wording as words
-from rackstream.market.plans import (
-    DEFAULT_HOURS,
-    MAX_HOURS,
-    NEXT_BLOCK,
-    TradePlan,
-    TradeStep,
-    find_offer,
-    next_block_time,
-    require_ranges,
+from rackstream.errors import (
+    Conflict,
+    ContractReverted,
+    NotFound,
+    UndecodableAnswer,
+    UnknownCluster,
 )
-from rackstream.market.share_offers import PostedShareOffer, ShareOfferReader, short_id
-from rackstream.market.trade_check import TradeCheck, money_obstacle
-from rackstream.market.trade_wording import TradeRefused, share_count
+from rackstream.features.trades import messages as words
+from rackstream.features.trades.contract import ShareMarket, ShareOffer, share_market_in
+from rackstream.features.trades.messages import TradeRefused, share_count
+from rackstream.features.trades.reader import (
+    ID_DIGITS,
+    PostedShareOffer,
+    ShareOfferReader,
+    covered_shares,
+    short_id,
+)
+from rackstream.formatting import price, shares
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
+
+DEFAULT_HOURS: Final = 24
+MAX_HOURS: Final = 720
+
+NEXT_BLOCK: Final = "pending"
+"""On a quiet chain the newest block can be old, and attestations and lock-ups end with time."""
+
+_OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,3 +229,165 @@ def _check_draft(draft: OfferDraft) -> None:
         ("smallest trade", draft.min_shares, 0, draft.shares, shares),
         ("number of hours", draft.hours, 1, MAX_HOURS, str),
     )
+
+
+class TradeCheck:
+    """Checks one account's trade with one offer. For `makers_funds` see ShareOfferReader."""
+
+    def __init__(
+        self,
+        deployment: Deployment,
+        share: ClusterShare,
+        offer: PostedShareOffer,
+        taker: Address,
+        makers_funds: int,
+    ) -> None:
+        client = share.client
+        self._desk = HolderDesk(client, deployment.address_of("HolderDesk"))
+        self._rules = IdentityRegistry(client, deployment.address_of("IdentityRegistry"))
+        self._coin = Stablecoin(client, deployment.stablecoin_address())
+        self._share = share
+        self._offer = offer
+        self._taker = taker
+        self._covered = covered_shares(offer, makers_funds)
+        self._seller, self._buyer = offer.terms.seller_and_buyer(taker)
+
+    async def require_possible(self, units: int, now: int) -> None:
+        """Raises TradeRefused unless the trade passes once the taker has approved it."""
+        if reason := await self._obstacle_to_all(now):
+            raise TradeRefused(reason, value=units)
+        if reason := await self._obstacle(units):
+            nearest = await self._nearest(units)
+            others = " or ".join(map(share_count, nearest)) or "No other number of shares"
+            raise TradeRefused(f"{reason} {others} would pass.", value=units, limit=nearest)
+
+    async def _obstacle_to_all(self, now: int) -> str | None:
+        terms = self._offer.terms
+        if not self._offer.is_open(now):
+            return words.EXPIRED if now >= terms.expires_at else words.NOT_OPEN
+        if self._taker == terms.maker:
+            return words.OWN_OFFER
+        if terms.reserved_for not in (None, self._taker):
+            return f"This offer is reserved for {terms.taker}."
+        return await money_obstacle(self._coin, self._seller, self._buyer)
+
+    async def _obstacle(self, units: int) -> str | None:
+        terms, left = self._offer.terms, self._offer.left
+        cost, smallest = terms.quote_usd6(units), min(terms.min_shares, left)
+        if units > left:
+            return f"The offer has {share_count(left)} left."
+        if units < smallest:
+            return f"The smallest trade of this offer is {share_count(smallest)}."
+        if not cost:
+            return f"The price of {share_count(units)} comes to zero."
+        transfer = terms.cluster_id, self._seller, self._buyer, units
+        if rule := await self._desk.read("whyNot", *transfer, block=NEXT_BLOCK):
+            return words.describe_rule(rule)
+        if cost > (held := await self._coin.balance_of(self._buyer)):
+            return f"The trade costs {price(cost)}, and the buyer has {price(held)}."
+        if units > self._covered:
+            return f"The approval of the offer’s maker covers {share_count(self._covered)}."
+        return None
+
+    async def _nearest(self, units: int) -> list[int]:
+        terms = self._offer.terms
+        bounds, available, dollars = await asyncio.gather(
+            holding_bounds(self._rules, self._share.address, self._seller, self._buyer),
+            self._share.read("availableBalanceOf", self._seller),
+            self._coin.balance_of(self._buyer),
+        )
+        bounds |= {terms.min_shares, terms.shares_for(0) + 1}
+        bounds |= {available, terms.shares_for(dollars), self._covered}
+        return await nearest_passing(units, bounds, self._obstacle)
+
+
+async def money_obstacle(coin: Stablecoin, *parties: Address) -> str | None:
+    """Why the stablecoin would not pay. Not every one can be paused or can block accounts."""
+    with suppress(ContractReverted, UndecodableAnswer):
+        if await coin.is_paused():
+            return words.PAUSED
+    with suppress(ContractReverted, UndecodableAnswer):
+        for party in parties:
+            if await coin.is_blacklisted(party):
+                return words.BLOCKED
+    return None
+
+
+class _Identified(Protocol):
+    @property
+    def id(self) -> bytes: ...
+
+
+_Offer = TypeVar("_Offer", bound=_Identified)
+
+
+@dataclass(frozen=True, slots=True)
+class TradeStep:
+    """A transaction, and what it does in words."""
+
+    to: Address
+    data: bytes
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class TradePlan:
+    """A transaction, and the approval that must come first. `done_before` says that the account has
+    already done the same."""
+
+    action: TradeStep
+    approval: TradeStep | None = None
+    done_before: str | None = None
+
+
+async def next_block_time(client: ChainClient) -> int:
+    """The Unix second that a transaction would see. On a quiet chain the newest block is old."""
+    pending = await client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
+    return int(pending["timestamp"], 16) if pending else (await client.block()).time
+
+
+def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> _Offer:
+    """The only offer whose id starts with these digits. Raises `refusal`."""
+    digits = _OFFER_ID.fullmatch(text.strip().lower())
+    if digits is None:
+        raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
+    found = [one for one in offers if one.id.hex().startswith(digits[1])]
+    if len(found) != 1:
+        raise refusal(f"{len(found) or 'No'} offers have the id {digits[0]}.", value=text)
+    return found[0]
+
+
+def require_ranges(
+    refusal: type[Conflict], *fields: tuple[str, int, int, int, Callable[[int], str]]
+) -> None:
+    """Each field is its name, value, least and most, and their format. Raises `refusal`."""
+    for name, value, least, most, in_words in fields:
+        if not least <= value <= most:
+            raise refusal(
+                f"The {name} is {in_words(value)}. It must be {in_words(least)} to"
+                f" {in_words(most)}.",
+                value=value,
+                limit=[least, most],
+            )
+
+
+async def holding_bounds(
+    rules: IdentityRegistry, share: Address, seller: Address, buyer: Address
+) -> set[int]:
+    """The quantities at which a sale starts or ceases to meet the holding limits."""
+    least, most, *_ = await rules.read("limitsOf", share)
+    sellers = await rules.read("investorHolding", share, seller)
+    buyers = await rules.read("investorHolding", share, buyer)
+    return {least - buyers, most - buyers, sellers - least, sellers}
+
+
+async def nearest_passing(
+    units: int, bounds: Iterable[int], obstacle: Callable[[int], Awaitable[str | None]]
+) -> list[int]:
+    """The next smaller and the next larger quantity that would pass, if there are any.
+
+    Each rule allows one or two ranges, so these quantities are among the `bounds` of the ranges.
+    """
+    passing = [one for one in sorted(bounds) if one > 0 and not await obstacle(one)]
+    smaller = [one for one in passing if one < units]
+    return smaller[-1:] + passing[len(smaller) :][:1]

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from rackstream.chain.share_loans import ShareLoanId
+from rackstream.features.share_loans import messages as words
+from rackstream.features.share_loans.contract import ShareLoanId
+from rackstream.features.share_loans.messages import ShareLoanRefused
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.trades.messages import describe_rule, share_count
+from rackstream.features.trades.plans import (
+    TradePlan,
+    holding_bounds,
+    nearest_passing,
+    require_ranges,
+)
 from rackstream.formatting import UNIT, price, shares, utc
-from rackstream.market.plans import TradePlan, holding_bounds, nearest_passing, require_ranges
-from rackstream.market.share_loans import loan_wording as words
-from rackstream.market.share_loans.loan_desk import ShareLoanDesk
-from rackstream.market.share_loans.loan_positions import LoanPosition
-from rackstream.market.share_loans.loan_wording import ShareLoanRefused
-from rackstream.market.trade_wording import describe_rule, share_count
 from rackstream.types import UINT64_MAX, Address
 
 

@@ -1,0 +1,1 @@
+"""Customers rent GPUs by the hour."""

@@ -1,0 +1,1 @@
+"""Reads leases, their prices, curtailments and the reporters' statements."""

@@ -1,0 +1,1 @@
+"""Holders borrow against their shares."""

@@ -1,0 +1,1 @@
+"""Plans the transactions of lenders, borrowers and buyers of collateral."""

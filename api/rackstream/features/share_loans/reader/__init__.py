@@ -1,0 +1,1 @@
+"""Reads offers of loans, loans, and hints at a share's value."""

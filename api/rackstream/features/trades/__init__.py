@@ -1,0 +1,1 @@
+"""Holders buy and sell shares."""

@@ -1,1 +1,0 @@
-"""Loans against shares: their offers, their state, and the transactions of their parties."""
