@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import UNRELEASED, Release
-from rackstream.operations.deployment import artifacts
+from rackstream.operations.deployment import artifacts, contract_build
 
 
 @pytest.fixture
@@ -22,6 +24,35 @@ def fresh_current() -> Iterator[None]:
 
 def test_is_fresh__newest_release_file__is_what_the_contracts_give() -> None:
     assert artifacts.is_fresh(), "run `rackstream run export_abis`; CONTRIBUTING.md lists all steps"
+
+
+def test_contracts__sources_of_the_newest_release__come_from_its_file() -> None:
+    newest = contract_releases.load(contract_releases.newest_name())
+
+    assert contract_build.is_released(), "run `rackstream run export_abis`"
+    assert contract_build.contracts() is contract_build.containers(newest)
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "is_released"),
+    [
+        ("contracts/revenue/Waterfall.sol", "contract Waterfall", "contract  Waterfall", False),
+        ("ape-config.yaml", "optimization_runs: ", "optimization_runs: 1", False),
+        ("package-lock.json", '"integrity": "', '"integrity": "x', False),
+        ("ape-config.yaml", "number_of_accounts: ", "number_of_accounts: 1", True),
+    ],
+)
+def test_is_released__after_an_edit__only_if_the_compiler_would_not_see_it(
+    tmp_path: Path, name: str, old: str, new: str, is_released: bool
+) -> None:
+    shutil.copytree("contracts", tmp_path / "contracts", ignore=shutil.ignore_patterns(".cache"))
+    for settings in contract_build.SETTINGS:
+        shutil.copy(settings, tmp_path)
+    text = (tmp_path / name).read_text()
+    assert old in text
+    (tmp_path / name).write_text(text.replace(old, new))
+
+    assert contract_build.is_released(tmp_path) is is_released
 
 
 @pytest.mark.usefixtures("fresh_current")

@@ -17,7 +17,8 @@ def cli(check: bool, release: str | None) -> None:
     releases never change.
     """
     from rackstream.chain import contract_releases
-    from rackstream.operations.deployment.artifacts import compiled, is_fresh
+    from rackstream.operations.deployment import contract_build
+    from rackstream.operations.deployment.artifacts import is_fresh, recompiled
 
     newest = contract_releases.path_of(contract_releases.newest_name())
     if release is None and is_fresh():
@@ -27,4 +28,6 @@ def cli(check: bool, release: str | None) -> None:
             f"{newest} differs from the compiled contracts: `rackstream run export_abis` updates it"
         )
     else:
-        click.echo(f"wrote {contract_releases.save(compiled(), release)}")
+        click.echo(f"wrote {contract_releases.save(recompiled(), release)}")
+    if not check:
+        contract_build.SOURCES_DIGEST.write_text(f"{contract_build.sources_digest()}\n")

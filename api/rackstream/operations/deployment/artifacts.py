@@ -80,14 +80,19 @@ is described in `rackstream.chain.contract_releases`."""
 
 
 def compiled() -> Release:
-    """The contracts compiled from the current sources. Only in a checkout."""
-    return Release(UNRELEASED, {name: _compiled(name) for name in CONSTRUCTORS})
+    """The contracts of the current sources. The compiler runs only if no release file has them."""
+    return _release_of(contract_build.contracts())
+
+
+def recompiled() -> Release:
+    """The contracts of the current sources, always from the compiler. Only in a checkout."""
+    return _release_of(contract_build.compile_contracts())
 
 
 def is_fresh() -> bool:
-    """Whether the newest release file matches the current sources. Only in a checkout."""
+    """Whether the compiler gives the newest release file. Only in a checkout."""
     path = contract_releases.path_of(contract_releases.newest_name())
-    return path.read_text() == contract_releases.render(compiled())
+    return path.read_text() == contract_releases.render(recompiled())
 
 
 @cache
@@ -107,8 +112,12 @@ def container(name: str, release: Release) -> Any:
     return contract_build.containers(release)[name]
 
 
-def _compiled(name: str) -> ReleasedContract:
-    contract_type = contract_build.contracts()[name].contract_type
+def _release_of(containers: Any) -> Release:
+    contracts = {name: _released(name, containers[name].contract_type) for name in CONSTRUCTORS}
+    return Release(UNRELEASED, contracts)
+
+
+def _released(name: str, contract_type: Any) -> ReleasedContract:
     code = str(contract_type.deployment_bytecode.bytecode)
     return ReleasedContract(
         CONSTRUCTORS[name],

@@ -1,6 +1,9 @@
-"""Contracts for ape: compiled in a checkout, loaded from a release file elsewhere.
+"""Contracts for ape: from the newest release file, or compiled if a checkout's sources differ.
 
-In a checkout this module also removes stale contracts from ape's cache, for two reasons:
+`releases/SOURCES` has a digest of the newest release file and of all inputs that gave it. While a
+checkout has this digest, nothing has to be compiled.
+
+Before a compilation this module removes stale contracts from ape's cache, for two reasons:
 
 - Ape recompiles a changed source, but not the sources that import it. After a change in a library
   or a base contract, the contracts that use it would keep their old bytecode.
@@ -32,6 +35,10 @@ PROJECT: Final = "rackstream"
 # Compiler settings and locked libraries: the other inputs of a compilation.
 SETTINGS = ("ape-config.yaml", "package-lock.json")
 
+SOURCES_DIGEST: Final = contract_releases.DIRECTORY / "SOURCES"
+
+_PACKAGES: Final = ("node_modules/@openzeppelin/contracts", "node_modules/solc")
+_COMPILER_SETTINGS = re.compile(r"^solidity:.*\n(?:[ \t].*\n|\n)*", re.MULTILINE)
 _IMPORT = re.compile(r'^\s*import\b[^;]*?"(\.[^"]+)"\s*;', re.MULTILINE)
 
 
@@ -44,13 +51,35 @@ def is_checkout() -> bool:
 
 @cache
 def contracts() -> Any:
-    """Ape's contracts by name: freshly compiled in a checkout, elsewhere the newest release."""
-    if not is_checkout():
-        return containers(contract_releases.load(contract_releases.newest_name()))
+    """Ape's contracts by name: those of the newest release, unless a checkout's sources differ."""
+    if is_checkout() and not is_released():
+        return compile_contracts()
+    return containers(contract_releases.load(contract_releases.newest_name()))
+
+
+def compile_contracts() -> Any:
+    """Ape's contracts by name, with the mocks, from the compiler. Only in a checkout."""
     ensure_compiled()
     from ape import project
 
     return project.contracts
+
+
+def is_released(root: Path = Path()) -> bool:
+    """Whether the newest release file was compiled from this checkout's sources."""
+    return SOURCES_DIGEST.read_text().strip() == sources_digest(root)
+
+
+def sources_digest(root: Path = Path()) -> str:
+    """Digest of the newest release file, the sources, the compiler and its settings."""
+    packages = json.loads((root / "package-lock.json").read_text())["packages"]
+    inputs = [
+        contract_releases.path_of(contract_releases.newest_name()).read_text(),
+        {name: digest for name, digest in _digests(root).items() if name not in SETTINGS},
+        [packages[name]["integrity"] for name in _PACKAGES],
+        "".join(_COMPILER_SETTINGS.findall((root / "ape-config.yaml").read_text())).strip(),
+    ]
+    return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()
 
 
 @cache

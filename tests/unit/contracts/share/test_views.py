@@ -103,7 +103,7 @@ def test_supports_interface__by_erc_165__those_of_the_standards_that_it_follows(
         assert share.supportsInterface(bytes.fromhex(known))
     for name in ("IERC7943Fungible", "IERC7246"):
         number = 0
-        for function in contract_build.contracts()[name].contract_type.methods:
+        for function in contract_build.compile_contracts()[name].contract_type.methods:
             if function.name != "supportsInterface":
                 number ^= int.from_bytes(keccak(text=function.selector)[:4])
         assert share.supportsInterface(number.to_bytes(4)), name
