@@ -95,3 +95,16 @@ def percent(part: int, whole: int, *, decimals: int = 2) -> str:
 def coins(wei: int) -> str:
     """An amount of the chain's coin with three significant digits."""
     return f"{Decimal(wei).scaleb(-18).normalize(Context(prec=3)):f}"
+
+
+def duration(seconds: int) -> str:
+    """A length of time in the largest unit that divides it, such as "14 days" or "90 minutes"."""
+    for name, size in (("day", SECONDS_A_DAY), ("hour", 3_600), ("minute", 60)):
+        if seconds and seconds % size == 0:
+            return counted(seconds // size, name)
+    return counted(seconds, "second")
+
+
+def counted(number: int, noun: str) -> str:
+    """A number with its noun: "1 day", "2 days"."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -10,7 +10,7 @@ from ape.contracts import ContractInstance
 from eth_utils.address import to_checksum_address
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.income import UINT256_MAX, delegate, deploy_open_share
 from tests.support.revenue import REF
 from tests.support.scenario import SHARE, Scenario, sign_attestation, travel_to

@@ -18,7 +18,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.model.market_loans import DAY, YEAR, CreditModel, LoanWalletModel, ShareLoansModel
 from tests.support.compliance import limits
 from tests.support.market_contracts import (

@@ -16,7 +16,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import System
 from tests.model.meter import Meter
 from tests.support.oracle import (

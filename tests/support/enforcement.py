@@ -14,7 +14,7 @@ from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import CustomError
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.income import SCALE, UINT256_MAX, OpenShare, deploy_open_share
 from tests.support.scenario import USD, Scenario, travel_to
 

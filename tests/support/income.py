@@ -9,7 +9,7 @@ from ape import chain, project
 from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import deploy_share
 from tests.model.stream import end_of_funding
 from tests.support.scenario import Scenario, travel_to

@@ -22,7 +22,7 @@ from eth_account.signers.local import LocalAccount
 from eth_typing import Hash32
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import System
 from tests.support.scenario import EPOCH_SECONDS
 

@@ -10,7 +10,7 @@ from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.financing_contracts import deploy_vehicle
 from rackstream.operations.deployment.system import deploy_share
 from tests.support.oracle import Figures, ReporterGroup

@@ -15,7 +15,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_account.messages import encode_typed_data
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import System, deploy_share
 
 EPOCH_SECONDS = 3_600

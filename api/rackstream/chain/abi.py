@@ -7,10 +7,11 @@ Errors are therefore looked up in all ABIs together; equal selectors mean equal 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections import namedtuple
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from eth_abi.codec import ABICodec
 from eth_abi.decoding import AddressDecoder, UnsignedIntegerDecoder
@@ -130,17 +131,74 @@ def _signature(entry: AbiEntry) -> str:
     return f"{entry['name']}({','.join(_types(entry['inputs']))})"
 
 
+@cache
+def _struct(names: tuple[str, ...]) -> Callable[[Iterable[Any]], tuple[Any, ...]]:
+    return namedtuple("Struct", names, rename=True)._make
+
+
+def _named(parameter: AbiEntry, value: Any) -> Any:
+    """A decoded value whose structs also have their fields as attributes."""
+    if "components" not in parameter:
+        return value
+    if parameter["type"] != "tuple":
+        element = {**parameter, "type": parameter["type"].rpartition("[")[0]}
+        return tuple(_named(element, item) for item in value)
+    return _all_named(parameter["components"], value)
+
+
+def _all_named(parameters: Sequence[AbiEntry], values: Sequence[Any]) -> tuple[Any, ...]:
+    return _struct(_names(parameters))(map(_named, parameters, values))
+
+
+def _positional(parameter: AbiEntry, value: Any) -> Any:
+    """A value for `encode`. A struct may be a mapping by field name."""
+    if "components" not in parameter:
+        return value
+    if parameter["type"] != "tuple":
+        element = {**parameter, "type": parameter["type"].rpartition("[")[0]}
+        return [_positional(element, item) for item in value]
+    parts = parameter["components"]
+    values = [value[part["name"]] for part in parts] if isinstance(value, Mapping) else value
+    return tuple(_positional(part, item) for part, item in zip(parts, values, strict=True))
+
+
+def encode_arguments(parameters: Sequence[AbiEntry], arguments: Sequence[object]) -> bytes:
+    """The encoded arguments of a function or constructor."""
+    values = [_positional(*pair) for pair in zip(parameters, arguments, strict=True)]
+    return encode(_types(parameters), values)
+
+
+_Record = TypeVar("_Record")
+
+
+def record_of(kind: type[_Record], struct: Any, **others: object) -> _Record:
+    """A dataclass filled from a decoded struct or event by name: `priceUsd6` fills `price_usd6`.
+    `others` adds or replaces fields."""
+    values = struct if isinstance(struct, Mapping) else struct._asdict()
+    by_name = {name.lower(): value for name, value in values.items()}
+    found = {
+        part.name: by_name[key]
+        for part in fields(kind)  # type: ignore[arg-type]
+        if (key := part.name.replace("_", "")) in by_name
+    }
+    return kind(**{**found, **others})
+
+
 @dataclass(frozen=True, slots=True)
 class Function:
-    """A contract function: `encode` creates calldata, `decode` decodes the result."""
+    """A contract function: `encode` creates calldata, `decode` decodes the result.
+
+    Structs and results of several values are tuples that also have their fields as attributes.
+    """
 
     signature: str
     selector: bytes
     inputs: tuple[str, ...]
     outputs: tuple[str, ...]
+    entry: AbiEntry = field(repr=False, compare=False)
 
     def encode(self, arguments: Sequence[object]) -> bytes:
-        return self.selector + encode(self.inputs, arguments)
+        return self.selector + encode_arguments(self.entry["inputs"], arguments)
 
     def decode_arguments(self, calldata: bytes) -> tuple[Any, ...] | None:
         """The arguments in this function's calldata; None if it calls another function.
@@ -158,7 +216,7 @@ class Function:
     def decode(self, answer: bytes) -> tuple[Any, ...]:
         """The returned values. Raises UndecodableAnswer if they do not match the declared types."""
         try:
-            return decode(self.outputs, answer)
+            return _all_named(self.entry["outputs"], decode(self.outputs, answer))
         except DecodingError as error:
             raise UndecodableAnswer(self.signature, answer) from error
 
@@ -172,19 +230,21 @@ class Event:
     indexed: tuple[tuple[str, str], ...]
     plain_names: tuple[str, ...]
     plain_types: tuple[str, ...]
+    plain: Sequence[AbiEntry] = field(repr=False, compare=False)
 
     def decode(self, topics: Sequence[bytes], data: bytes) -> dict[str, Any]:
         """The event's fields by name. Indexed fields must have static types, as all of ours do."""
-        fields: dict[str, Any] = {
+        found: dict[str, Any] = {
             name: _decode_word(kind, topic)
             for (name, kind), topic in zip(self.indexed, topics[1:], strict=True)
         }
         if _are_words(self.plain_types) and len(data) == _WORD * len(self.plain_types):
             for at, (name, kind) in enumerate(zip(self.plain_names, self.plain_types, strict=True)):
-                fields[name] = _decode_word(kind, data[_WORD * at : _WORD * (at + 1)])
+                found[name] = _decode_word(kind, data[_WORD * at : _WORD * (at + 1)])
         else:
-            fields.update(zip(self.plain_names, decode(self.plain_types, data), strict=True))
-        return fields
+            values = map(_named, self.plain, decode(self.plain_types, data))
+            found.update(zip(self.plain_names, values, strict=True))
+        return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,18 +263,20 @@ def _function(entry: AbiEntry) -> Function:
         keccak256(signature.encode())[:4],
         _types(entry["inputs"]),
         _types(entry["outputs"]),
+        entry,
     )
 
 
 def _event(entry: AbiEntry) -> Event:
-    indexed = [field for field in entry["inputs"] if field["indexed"]]
-    plain = [field for field in entry["inputs"] if not field["indexed"]]
+    indexed = [part for part in entry["inputs"] if part["indexed"]]
+    plain = [part for part in entry["inputs"] if not part["indexed"]]
     return Event(
         entry["name"],
         keccak256(_signature(entry).encode()),
         tuple(zip(_names(indexed), _types(indexed), strict=True)),
         _names(plain),
         _types(plain),
+        plain,
     )
 
 
@@ -231,7 +293,7 @@ def raw_abis(release: str | None = None) -> Mapping[str, Sequence[AbiEntry]]:
 @cache
 def contract_abi(name: str) -> ContractAbi:
     """The ABI of the contract `name`. Overloaded functions can be found only by signature."""
-    entries = raw_abis()[name]
+    entries = raw_abis().get(name) or contract_releases.newest().contracts[name].abi
     functions: dict[str, Function] = {}
     seen: set[str] = set()
     for entry in entries:

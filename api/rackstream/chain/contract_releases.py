@@ -88,6 +88,11 @@ def newest_name() -> str:
     return _in_development() or finished()[-1]
 
 
+def newest() -> Release:
+    """The release in development if there is one, else the newest finished one."""
+    return load(newest_name())
+
+
 @cache
 def load(name: str) -> Release:
     """Load a release by name. Raises UnknownRelease."""

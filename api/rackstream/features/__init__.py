@@ -1,1 +1,1 @@
-"""One folder for each feature of the contracts, with the same few files in each."""
+"""What people do with the contracts: one folder for each feature. See README.md."""

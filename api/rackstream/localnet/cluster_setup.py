@@ -262,8 +262,8 @@ def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
     """Register the cluster and take it live without an offering."""
     from ape import accounts
 
+    from rackstream.chain import roles
     from rackstream.operations import clusters
-    from rackstream.operations.deployment import roles
 
     system, actors = record.system(), accounts.test_accounts
     issuer, registrar = actors[dev_accounts.ISSUER], actors[dev_accounts.REGISTRAR]

@@ -13,11 +13,11 @@ from typing import Any
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.chain import roles
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import UnknownCluster
 from rackstream.formatting import shares
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import SHARE
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import DeploymentError, System, deploy_share

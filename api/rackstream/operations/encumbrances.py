@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.events import events_of
 

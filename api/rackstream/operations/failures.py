@@ -10,9 +10,9 @@ import requests
 from ape.exceptions import ApeException, ContractLogicError
 
 from rackstream.chain.abi import decode_revert
+from rackstream.chain.roles import name_of
 from rackstream.errors import DeploymentMissing, RackstreamError, host_of, reason_of, redacted
 from rackstream.formatting import utc
-from rackstream.operations.deployment.roles import name_of
 
 # Error fields that contain a power or a role.
 _ROLE_FIELDS: Final = frozenset({"power", "roleId"})

@@ -104,8 +104,8 @@ class OfferedCluster:
 
 def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluster:
     """Deploy everything and offer the shares. Ape must be connected to the chain."""
+    from rackstream.chain import roles
     from rackstream.localnet.reporter_setup import account_of, set_up
-    from rackstream.operations.deployment import roles
     from rackstream.operations.deployment.financing_contracts import (
         LoanCeiling,
         deploy_facility,

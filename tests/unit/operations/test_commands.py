@@ -11,6 +11,7 @@ from ape.api import AccountAPI
 from ape.exceptions import AccountsError, ContractLogicError
 from click.testing import CliRunner
 
+from rackstream.chain.roles import name_of
 from rackstream.demo.command import cli as demo
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentMissing, KeyRefused, OutOfRange
@@ -32,7 +33,6 @@ from rackstream.operations.commands import (
     register_cluster,
 )
 from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.roles import name_of
 from rackstream.operations.deployment.rollout import holders_of
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.failures import describe_error

@@ -15,13 +15,13 @@ from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
+from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.signing.signatures import Signer
 from rackstream.operations import clusters, income, payments
 from rackstream.operations.console import views
 from rackstream.operations.console.investor_verbs import InvestorConsole
 from rackstream.operations.console.status import show
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import holders_by_role
 from rackstream.operations.deployment.system import System, deploy_share

@@ -235,7 +235,7 @@ def test_follow__income_assigned__is_the_payees(
     admin: AccountAPI,
     relayer: AccountAPI,
 ) -> None:
-    from rackstream.operations.deployment import roles
+    from rackstream.chain import roles
 
     record.system().authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
     books.share.encumber(relayer, 400 * SHARE, sender=holder)

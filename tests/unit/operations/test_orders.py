@@ -6,10 +6,10 @@ import pytest
 from ape import reverts
 from ape.api import AccountAPI
 
+from rackstream.chain import roles
 from rackstream.errors import UnknownCluster
 from rackstream.formatting import utc
 from rackstream.operations import clusters, orders
-from rackstream.operations.deployment import roles
 from rackstream.operations.orders import WHOLE, Order, OrderKind, OrderStatus
 from tests.support.enforcement import (
     DAY,

@@ -14,13 +14,13 @@ from ape.api import AccountAPI
 from rackstream.chain import deployments
 from rackstream.chain.contract_releases import load
 from rackstream.chain.deployments import MARKET, ContractRecord
+from rackstream.chain.roles import REPLACEMENT_ROLE
 from rackstream.chain.views import IncomeKind
 from rackstream.errors import DeploymentMissing
 from rackstream.operations import clusters, income
 from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.roles import REPLACEMENT_ROLE
 from rackstream.operations.deployment.rollout import roll_out
 from rackstream.operations.deployment.system import DeploymentError, RoleHolders
 from rackstream.operations.leasing.lease_desk import LeaseDesk

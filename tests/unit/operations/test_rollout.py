@@ -13,13 +13,13 @@ from ape import chain, project
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.chain import deployments
+from rackstream.chain import deployments, roles
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.networks import MAIN_NETWORKS
 from rackstream.localnet import cluster_setup
 from rackstream.operations.console import status
-from rackstream.operations.deployment import artifacts, roles, rollout, system
+from rackstream.operations.deployment import artifacts, rollout, system
 from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import granted_so_far

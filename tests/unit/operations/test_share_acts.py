@@ -10,10 +10,10 @@ import pytest
 from ape.api import AccountAPI
 from rich.console import Console
 
+from rackstream.chain import roles
 from rackstream.formatting import utc
 from rackstream.operations import clusters
 from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Record
 from tests.support.enforcement import (
     DAY,

@@ -14,11 +14,11 @@ from ape.api import AccountAPI
 from rich.console import Console
 
 from rackstream.audit.checks.finding import Outcome, Section
+from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
 from rackstream.operations.clusters import appoint
 from rackstream.operations.console import statements
 from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment import roles
 from rackstream.statement.income_statement import (
     IncomeStatement,
     MissingEvents,

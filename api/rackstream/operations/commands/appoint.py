@@ -30,8 +30,8 @@ def cli(
     account: str | None, cluster_id: int, power: str, who: str, deployments: Path | None
 ) -> None:
     """Appoint a cluster's operator, transfer agent or trustee."""
+    from rackstream.chain import roles
     from rackstream.operations.clusters import appoint
-    from rackstream.operations.deployment import roles
 
     appointer = signer(account)
     system = open_record(deployments).system()

@@ -53,7 +53,7 @@ def cli(
 
     `borrow` and `wind_up` propose loans and sales.
     """
-    from rackstream.operations.deployment import roles
+    from rackstream.chain import roles
     from rackstream.operations.deployment.financing_contracts import offering_of, vehicle_of
     from rackstream.operations.lending import consents
 

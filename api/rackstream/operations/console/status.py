@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from rich.console import Console
 
+from rackstream.chain import roles
 from rackstream.formatting import dollars, percent, shares
 from rackstream.operations.console import views
 from rackstream.operations.console.tables import numbers, table_of
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Finding, OtherLocalChain, Record
 from rackstream.operations.deployment.role_holders import holders_by_role
 from rackstream.operations.reporting.reporters import next_step

@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final
 
-from rackstream.chain import contract_releases
+from rackstream.chain import contract_releases, roles
 from rackstream.chain.contract_releases import UNRELEASED, Release, ReleasedContract
-from rackstream.operations.deployment import contract_build, roles
+from rackstream.operations.deployment import contract_build
 
 SHARE: Final = "ClusterShare"
 OFFERING: Final = "Offering"

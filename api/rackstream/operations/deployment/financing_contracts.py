@@ -10,8 +10,8 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import ApeException
 
+from rackstream.chain import roles
 from rackstream.domain.signing.codec import to_hex
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import OFFERING, container
 from rackstream.operations.deployment.record import Record, created_address
 from rackstream.operations.deployment.system import DeploymentError, System, instance, selector

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from rackstream.chain import roles
 from rackstream.errors import DeploymentMissing
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.events import newest_first
 

@@ -11,11 +11,11 @@ import click
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.chain import roles
 from rackstream.chain.contract_releases import UNRELEASED, Release, finished
 from rackstream.chain.contracts import Stablecoin
 from rackstream.chain.networks import MAIN_NETWORKS
 from rackstream.domain.signing.codec import to_hex
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import OFFERING, PER_CLUSTER
 from rackstream.operations.deployment.financing_contracts import (
     REPLACEMENT_NOTICE_SECONDS,

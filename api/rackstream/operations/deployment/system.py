@@ -21,10 +21,10 @@ from ape.contracts import ContractInstance
 from eth_utils.address import is_address, to_checksum_address
 from eth_utils.crypto import keccak
 
+from rackstream.chain import roles
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import MARKET, not_deployed
 from rackstream.errors import RackstreamError
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import (
     OFFERING,
     PER_CLUSTER,

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
+from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import ContractReverted, InvalidInput
 from rackstream.features.leases.contract import LeaseOffer
 from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.formatting import utc
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.system import System
 from rackstream.types import EPOCH_SECONDS
 

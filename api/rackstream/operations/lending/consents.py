@@ -14,7 +14,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import ContractLogicError
 
-from rackstream.chain import finance_contracts
+from rackstream.chain import finance_contracts, roles
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.finance_views import Office
 from rackstream.domain.signing.codec import to_hex
@@ -22,7 +22,6 @@ from rackstream.errors import NotFound, UndecodableAnswer
 from rackstream.financing.call_wording import describe_call
 from rackstream.financing.pending_calls import PendingCall, PendingCallReader
 from rackstream.formatting import exact_dollars, utc
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import holders_by_role

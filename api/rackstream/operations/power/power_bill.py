@@ -12,12 +12,12 @@ from typing import Final
 
 from ape.api import AccountAPI
 
+from rackstream.chain import roles
 from rackstream.chain.views import ClusterSpec, IncomeKind, cluster_spec
 from rackstream.errors import Conflict, NotAuthorised, NotFound
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.console.views import read_epochs
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.events import newest_first
 from rackstream.operations.income import pay, reference_of

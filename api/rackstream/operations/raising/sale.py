@@ -14,6 +14,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.chain import roles
 from rackstream.chain.finance_views import HoldingRefusal, OfferingState
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -21,7 +22,6 @@ from rackstream.errors import ConfigurationError
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.operations import clusters
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.artifacts import OFFERING
 from rackstream.operations.deployment.financing_contracts import (
     LoanCeiling,

@@ -7,7 +7,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.access import NOT_ROLE_ADMIN, error_arguments, revert_data, state_changing
 from tests.unit.contracts.access.conftest import Parties
 

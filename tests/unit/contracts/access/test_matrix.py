@@ -16,7 +16,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ethpm_types.abi import MethodABI
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.access import (
     MISSING_POWER,
     UNAUTHORIZED,

@@ -9,7 +9,7 @@ from ape import project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.compliance import NEWCOMER, OTHER_SECOND_WALLET, SECOND_WALLET, LimitedShare
 from tests.support.scenario import Scenario, investor_id
 

@@ -16,7 +16,7 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.compliance import NOTICE_SECONDS, LimitedShare, as_limits, limits
 from tests.support.scenario import Scenario, travel_to
 

@@ -18,7 +18,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.utils import ZERO_ADDRESS
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.compliance import wallet_number
 from tests.support.scenario import Scenario, investor_id, sign_attestation
 

@@ -13,7 +13,7 @@ import ape
 import pytest
 from ape.api import AccountAPI, ReceiptAPI
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.compliance import NOTICE_SECONDS, LimitedShare
 from tests.support.scenario import Scenario
 

@@ -19,7 +19,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.compliance import (
     NOTICE_SECONDS,
     LimitedShare,

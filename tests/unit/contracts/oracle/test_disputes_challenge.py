@@ -10,7 +10,7 @@ from ape import chain, project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.disputes import (
     ARBITRATION_SECONDS,
     CHALLENGE_BOND,

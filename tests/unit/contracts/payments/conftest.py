@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_account.signers.local import LocalAccount
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import System, selector
 from tests.support.isolation import restored_chain
 from tests.support.payments import FOREVER, CollectingGateway, deploy_payments, key_of

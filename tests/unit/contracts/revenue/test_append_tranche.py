@@ -8,7 +8,7 @@ from ape import project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.roles import ISSUER
+from rackstream.chain.roles import ISSUER
 from tests.support.scenario import Scenario
 
 

@@ -9,7 +9,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.capital import Ending, open_ending
 from tests.support.income import SCALE
 from tests.support.scenario import SHARE, USD, Scenario

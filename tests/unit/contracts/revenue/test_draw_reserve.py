@@ -8,7 +8,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.roles import TRUSTEE
+from rackstream.chain.roles import TRUSTEE
 from tests.support.revenue import RESERVE_TARGET, Books
 from tests.support.scenario import EPOCH_SECONDS, USD, Scenario
 

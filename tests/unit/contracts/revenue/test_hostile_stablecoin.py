@@ -15,7 +15,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from rackstream.operations.deployment.system import RoleHolders, deploy_system
 from tests.support.hostile import (
     REENTRANT,

@@ -7,7 +7,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.roles import OPERATOR
+from rackstream.chain.roles import OPERATOR
 from tests.support.income import DAY
 from tests.support.revenue import CONTRACTED, ENERGY_PER_KWH, MAXIMUM, Books, open_books
 from tests.support.scenario import EPOCH_SECONDS, USD, Scenario

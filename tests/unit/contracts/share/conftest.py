@@ -7,7 +7,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.desk import DeskClusters, open_desk_clusters
 from tests.support.enforcement import Offices, attest_replacement, let_take, open_registered_share
 from tests.support.income import UINT256_MAX, OpenShare, deploy_open_share

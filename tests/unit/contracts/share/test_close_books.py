@@ -10,7 +10,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.capital import deploy_commanded_share
 from tests.support.income import DAY, UINT256_MAX, OpenShare, delegate, is_close, streamed
 from tests.support.registry import Status

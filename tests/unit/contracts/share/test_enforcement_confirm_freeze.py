@@ -7,7 +7,7 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.enforcement import ALL, FREEZE_COOLDOWN, FREEZE_SECONDS, Offices
 from tests.support.income import UINT256_MAX
 from tests.support.scenario import Scenario

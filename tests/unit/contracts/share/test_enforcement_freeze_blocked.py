@@ -5,7 +5,7 @@ from __future__ import annotations
 import ape
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.enforcement import (
     ALL,
     DAY,

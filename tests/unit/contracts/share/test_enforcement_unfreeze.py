@@ -8,7 +8,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.enforcement import ALL, FREEZE_COOLDOWN, FREEZE_SECONDS, Offices
 from tests.support.scenario import SHARE, USD, Scenario, travel_to
 

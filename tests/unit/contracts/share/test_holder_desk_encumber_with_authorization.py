@@ -7,7 +7,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.access import error_arguments, revert_data, state_changing
 from tests.support.desk import OWNED, TYPES, ZERO_ADDRESS, Authorization, DeskClusters, nonce, sign
 from tests.support.income import now

@@ -12,7 +12,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import ContractLogicError
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.capital import deploy_commanded_share
 from tests.support.desk import ZERO_ADDRESS, DeskClusters
 from tests.support.scenario import SHARE, Scenario, travel_to

@@ -17,7 +17,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.managers.accounts import TestAccountManager
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.hostile import (
     REENTRANT,
     Hostile,

@@ -7,7 +7,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.roles import ISSUER
+from rackstream.chain.roles import ISSUER
 from tests.support.income import DAY, MIN_SUPPLY, UINT256_MAX, OpenShare, deploy_open_share, past
 from tests.support.scenario import SHARE, USD, Scenario, travel_to
 

@@ -11,7 +11,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import roles
+from rackstream.chain import roles
 from tests.support.enforcement import ALL, ZERO_ADDRESS, is_conserved
 from tests.support.income import (
     DAY,

@@ -15,12 +15,12 @@ from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 from rich.console import Console
 
+from rackstream.chain import roles
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.errors import ContractReverted, Incoherent, NotFound
 from rackstream.financing.loan_reader import LoansReading
 from rackstream.operations.console import loan_verbs
 from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.lending.consents import NotReady
 from rackstream.operations.lending.loans import LendingRefused

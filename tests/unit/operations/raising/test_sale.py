@@ -13,6 +13,7 @@ from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
+from rackstream.chain import roles
 from rackstream.chain.finance_views import OfferingState
 from rackstream.errors import ConfigurationError, InvalidInput
 from rackstream.formatting import utc
@@ -21,7 +22,6 @@ from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.commands import refund as refund_command
 from rackstream.operations.commands import subscribe as subscribe_command
 from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment import roles
 from rackstream.operations.deployment.financing_contracts import NoVehicle, vehicle_of
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import members_of

@@ -1,0 +1,84 @@
+"""Contract errors as sentences. The terminal, the console and web pages show the same ones.
+
+Each feature lists the errors of its contracts in `REVERTS` in its `messages.py`. An entry is a
+template, a function of the error's fields, or either of them with a hint:
+
+    "Offering_Closed": "The offering of cluster {clusterId} closed on {closesAt}.",
+    "Waterfall_NotLive": ("Cluster {clusterId} is not live.", "rackstream cluster view {clusterId}"),
+
+Fields that end in `Usd6`, `At`, `Bps` or `Seconds` are written in people's units. Others can name
+their unit: `{amount:usd}`, `{amount:shares}`, `{deadline:time}`, `{rate:bps}`, `{wait:duration}`,
+`{roleId:role}`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from importlib import import_module
+from importlib.util import find_spec
+from pkgutil import iter_modules
+from string import Formatter
+from typing import Any, Final
+
+from rackstream.chain import roles
+from rackstream.errors import ContractReverted
+from rackstream.formatting import duration, percent, price, shares, utc
+
+Sentence = str | Callable[[Mapping[str, Any]], str]
+Reverts = Mapping[str, Sentence | tuple[Sentence, str]]
+
+_FEATURES: Final = "rackstream.features"
+
+_UNITS: Final[Mapping[str, Callable[[int], str]]] = {
+    "usd": price,
+    "shares": shares,
+    "time": utc,
+    "bps": lambda bps: percent(bps, 10_000),
+    "duration": duration,
+    "role": lambda role: roles.name_of(role) or str(role),
+}
+
+_SUFFIXES: Final = {"Usd6": "usd", "At": "time", "Bps": "bps", "Seconds": "duration"}
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """`sentence` suits every reader. `hint` is a command that helps; web pages omit it."""
+
+    sentence: str
+    hint: str | None = None
+
+
+def explain(revert: ContractReverted) -> Explanation:
+    """Why a contract refused. An error without a sentence is shown with its name and fields."""
+    entry = known_reverts().get(revert.name)
+    if entry is None:
+        return Explanation(f"The transaction {revert.message}.")
+    sentence, hint = entry if isinstance(entry, tuple) else (entry, None)
+    return Explanation(_fill(sentence, revert.arguments), hint and _fill(hint, revert.arguments))
+
+
+@cache
+def known_reverts() -> Reverts:
+    """The entries of all features, by the error's name."""
+    found: dict[str, Sentence | tuple[Sentence, str]] = {}
+    for feature in iter_modules(import_module(_FEATURES).__path__):
+        name = f"{_FEATURES}.{feature.name}.messages"
+        if feature.ispkg and find_spec(name) is not None:
+            found |= getattr(import_module(name), "REVERTS", {})
+    return found
+
+
+def _fill(sentence: Sentence, fields: Mapping[str, Any]) -> str:
+    if not isinstance(sentence, str):
+        return sentence(fields)
+    parts = []
+    for text, name, unit, _ in Formatter().parse(sentence):
+        parts.append(text)
+        if name:
+            unit = unit or next((_SUFFIXES[end] for end in _SUFFIXES if name.endswith(end)), "")
+            value = fields[name]
+            parts.append(_UNITS[unit](value) if unit in _UNITS else format(value, unit))
+    return "".join(parts)

@@ -1,0 +1,124 @@
+"""A deployment on a connected chain: the starting point of every reader and planner."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TypeVar
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import (
+    Authority,
+    ClusterRegistry,
+    ClusterShare,
+    Contract,
+    IdentityRegistry,
+    MetricsOracle,
+    Stablecoin,
+    Waterfall,
+)
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.plan import NEXT_BLOCK, Step
+from rackstream.chain.views import Cluster
+from rackstream.errors import Conflict, NotFound, UnknownCluster
+from rackstream.formatting import price
+from rackstream.types import Address
+
+_Wrapper = TypeVar("_Wrapper", bound=Contract)
+
+
+class Platform:
+    """The contracts of a deployment. `directory` is the folder of its record, if new contracts
+    may be added to it.
+
+    Looking up a contract that the deployment lacks raises DeploymentMissing.
+    """
+
+    def __init__(
+        self, client: ChainClient, deployment: Deployment, directory: Path | None = None
+    ) -> None:
+        self.client = client
+        self.deployment = deployment
+        self.directory = directory
+
+    @property
+    def chain_id(self) -> int:
+        return self.deployment.chain_id
+
+    def contract(self, name: str, address: Address | None = None) -> Contract:
+        """A contract by its name in Solidity: the recorded one, or the one at `address`."""
+        return Contract(self.client, address or self.deployment.address_of(name), name)
+
+    def get(self, wrapper: type[_Wrapper]) -> _Wrapper:
+        """A recorded contract with its typed wrapper."""
+        return wrapper(self.client, self.deployment.address_of(wrapper.ABI))
+
+    def block_of(self, name: str) -> int:
+        """The block in which a contract was created; its events begin there."""
+        return self.deployment.record_of(name).block
+
+    @property
+    def authority(self) -> Authority:
+        return self.get(Authority)
+
+    @property
+    def registry(self) -> ClusterRegistry:
+        return self.get(ClusterRegistry)
+
+    @property
+    def identity(self) -> IdentityRegistry:
+        return self.get(IdentityRegistry)
+
+    @property
+    def oracle(self) -> MetricsOracle:
+        return self.get(MetricsOracle)
+
+    @property
+    def waterfall(self) -> Waterfall:
+        return self.get(Waterfall)
+
+    @property
+    def stablecoin(self) -> Stablecoin:
+        return Stablecoin(self.client, self.deployment.stablecoin_address())
+
+    async def now(self) -> int:
+        """The Unix second that a transaction would see. On a quiet chain the newest block is
+        old."""
+        pending = await self.client.request("eth_getBlockByNumber", [NEXT_BLOCK, False])
+        return int(pending["timestamp"], 16) if pending else (await self.client.block()).time
+
+    async def cluster(self, cluster_id: int) -> Cluster:
+        """A cluster in the registry. Raises UnknownCluster."""
+        if not 1 <= cluster_id <= await self.registry.cluster_count():
+            raise UnknownCluster(cluster_id)
+        return await self.registry.cluster(cluster_id)
+
+    async def share(self, cluster_id: int) -> ClusterShare:
+        """A cluster's share. Raises UnknownCluster, or NotFound if it has none yet."""
+        address = (await self.cluster(cluster_id)).share
+        if address is None:
+            raise NotFound(
+                f"cluster {cluster_id} has no share yet: its registration is not complete",
+                value=cluster_id,
+            )
+        return ClusterShare(self.client, address)
+
+    async def approval(self, payer: Address, spender: Contract, usd6: int) -> Step | None:
+        """The step that lets `spender` take this amount of stablecoin; None if it already may.
+
+        Raises InsufficientFunds if the payer does not have the amount.
+        """
+        coin = self.stablecoin
+        if (held := await coin.balance_of(payer)) < usd6:
+            raise InsufficientFunds(
+                f"{payer} has {price(held)}, and this needs {price(usd6)}", value=usd6, limit=held
+            )
+        if await coin.read("allowance", payer, spender.address) >= usd6:
+            return None
+        text = f"Allow the contract {spender.abi.name} to take {price(usd6)} from your account."
+        return coin.step("approve", spender.address, usd6, text=text)
+
+
+class InsufficientFunds(Conflict):
+    """An account has too little stablecoin for a payment, or too little of the coin for gas."""
+
+    code = "insufficient-funds"

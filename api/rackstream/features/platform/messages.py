@@ -1,0 +1,79 @@
+"""Sentences for errors that many contracts share: roles, pauses, tokens and signatures."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from rackstream.chain import roles
+from rackstream.chain.explain import Reverts
+
+_STATUS: Final = "rackstream platform status"
+
+_STABLECOIN: Final = {
+    "transfer amount exceeds balance": "The paying account does not have enough stablecoin.",
+    "transfer amount exceeds allowance": "The paying account has not approved this amount.",
+    "account is blacklisted": "The stablecoin’s issuer has blocked the payer or the recipient.",
+    "Pausable: paused": "The stablecoin’s issuer has paused all payments.",
+    "caller is not a minter": "Only the account that deployed the test dollar can mint it.",
+}
+"""By a part of the reason that USDC gives."""
+
+
+def _reason(fields: Mapping[str, Any]) -> str:
+    reason = fields["reason"]
+    known = (sentence for words, sentence in _STABLECOIN.items() if words in reason)
+    return next(known, f"The contract refused: {reason}")
+
+
+def _missing_role(account: str, role: int) -> str:
+    return f"This needs the role “{roles.name_of(role) or role}”, which {account} does not have."
+
+
+_BAD_SIGNATURE: Final = "The signature is not valid."
+
+REVERTS: Final[Reverts] = {
+    "Error": _reason,
+    "Panic": "The contract stopped with an internal error: {reason}.",
+    "NoReason": "The contract refused without giving a reason.",
+    "AccessManagedUnauthorized": ("{caller} does not have the role that this needs.", _STATUS),
+    "AccessManagerUnauthorizedAccount": (
+        lambda error: _missing_role(error["msgsender"], error["roleId"]),
+        _STATUS,
+    ),
+    "Authorised_MissingPower": (
+        lambda error: _missing_role(error["account"], error["power"] << 32 | error["clusterId"]),
+        _STATUS,
+    ),
+    "AccessManagerUnauthorizedCall": ("{caller} does not have the role that this needs.", _STATUS),
+    "AccessManagerUnauthorizedCancel": "{msgsender} may not cancel the call that {caller} scheduled.",
+    "AccessManagedRequiredDelay": "{caller} must announce this {delay:duration} in advance.",
+    "AccessManagerNotScheduled": "This call needs notice, and none was given.",
+    "AccessManagerNotReady": "The notice of this call has not ended yet.",
+    "AccessManagerAlreadyScheduled": "Notice of this call was already given.",
+    "AccessManagerExpired": "The notice of this call has expired. Give it again.",
+    "AccessManagerLockedRole": "The role “{roleId:role}” cannot be changed.",
+    "Authority_DelayOnClusterRole": "The role “{roleId:role}” cannot have a delay.",
+    "Authority_AdminIsDerived": "The admin of the role “{roleId:role}” is fixed.",
+    "InflowPausable_Paused": "The guardian has paused incoming payments until {untilAt}.",
+    "InflowPausable_TooSoon": "The last pause was too recent. The next can begin {notBefore:time}.",
+    "InflowPausable_PauseOutOfRange": (
+        "A pause of {secondsAsked:duration} is not possible. The limit is {limit:duration}."
+    ),
+    "SafeERC20FailedOperation": "The token {token} refused the transfer.",
+    "SafeCastOverflowedUintDowncast": "The number {value:,} is too large: it must fit {bits} bits.",
+    "ERC20InsufficientBalance": "{sender} has {balance:shares}, and this needs {needed:shares}.",
+    "ERC20InsufficientAllowance": (
+        "{spender} may move {allowance:shares}, and this needs {needed:shares}."
+    ),
+    "ERC20InvalidReceiver": "{receiver} cannot receive tokens.",
+    "ERC20InvalidSpender": "{spender} cannot be given an allowance.",
+    "ERC2612ExpiredSignature": "The permit expired {deadline:time}.",
+    "ERC2612InvalidSigner": "The permit was signed by {signer}, not by the owner {owner}.",
+    "VotesExpiredSignature": "The delegation expired {expiry:time}.",
+    "InvalidAccountNonce": "This signature of {account} was already used, or is out of order.",
+    "ECDSAInvalidSignature": _BAD_SIGNATURE,
+    "ECDSAInvalidSignatureLength": _BAD_SIGNATURE,
+    "ECDSAInvalidSignatureS": _BAD_SIGNATURE,
+    "StringTooLong": "The name “{str}” is too long: the limit is 31 bytes.",
+}
