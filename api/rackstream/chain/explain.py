@@ -4,7 +4,7 @@ Each feature lists the errors of its contracts in `REVERTS` in its `messages.py`
 template, a function of the error's fields, or either of them with a hint:
 
     "Offering_Closed": "The offering of cluster {clusterId} closed on {closesAt}.",
-    "Waterfall_NotLive": ("Cluster {clusterId} is not live.", "rackstream cluster view {clusterId}"),
+    "Waterfall_NotLive": ("Cluster {clusterId} is not live.", "rackstream cluster list"),
 
 Fields that end in `Usd6`, `At`, `Bps` or `Seconds` are written in people's units. Others can name
 their unit: `{amount:usd}`, `{amount:shares}`, `{deadline:time}`, `{rate:bps}`, `{wait:duration}`,

@@ -46,7 +46,7 @@ REVERTS: Final[Reverts] = {
         _STATUS,
     ),
     "AccessManagerUnauthorizedCall": ("{caller} does not have the role that this needs.", _STATUS),
-    "AccessManagerUnauthorizedCancel": "{msgsender} may not cancel the call that {caller} scheduled.",
+    "AccessManagerUnauthorizedCancel": "{msgsender} may not cancel a call of {caller}.",
     "AccessManagedRequiredDelay": "{caller} must announce this {delay:duration} in advance.",
     "AccessManagerNotScheduled": "This call needs notice, and none was given.",
     "AccessManagerNotReady": "The notice of this call has not ended yet.",
