@@ -169,6 +169,21 @@ class Malformed(InvalidInput):
         self.field = field
 
 
+class MistypedAddress(Malformed):
+    """The checksum of an address is wrong.
+
+    No message may show the address with a matching checksum: it would be the same wrong account,
+    and users would paste it back.
+    """
+
+    ADVICE: ClassVar[str] = "Copy it again from its source"
+
+    def __init__(self, field: str, value: str) -> None:
+        message = f"{field} is {_shown(value)}, which has a typing error. {self.ADVICE}"
+        InvalidInput.__init__(self, message, value=value, limit="an address without typing errors")
+        self.field = field
+
+
 class OutOfRange(InvalidInput):
     code = "out-of-range"
 

@@ -115,6 +115,7 @@ async def test_pages__name_with_markup__is_escaped(
         ("/cluster/99", 404, "There is no cluster 99"),
         ("/cluster/one", 404, "There is no such page"),
         ("/portfolio/0x12", 400, "This is not an address"),
+        ("/portfolio/0x5aAeb6035F3E94C9b9A09f33669435E7Ef1BeAed", 400, "has a typing error"),
         (f"/portfolio/0x{'00' * 19}01", 404, "This address holds no shares"),
         ("/nothing", 404, "There is no such page"),
     ],

@@ -89,6 +89,7 @@ class Terms:
 
         Raises DeploymentMissing or DeploymentMalformed.
         """
+        gateway = parse_address(gateway, "gateway")
         deployment = deployments.load(folder, chain_id)
         payments = deployment.address_of("InferencePayments")
         return cls(chain_id, payments, gateway, deployment.stablecoin_address())

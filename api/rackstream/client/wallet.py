@@ -15,6 +15,7 @@ from rackstream.chain.views import PayerAccount, Receipt
 from rackstream.client.voucher_channel import Terms
 from rackstream.domain.payments.deposits import DepositAuthorization
 from rackstream.domain.payments.vouchers import SessionAuthorization
+from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainTimeout, ContractReverted
@@ -57,13 +58,14 @@ class Wallet:
 
         Raises ContractReverted, or the node's errors.
         """
+        payer = parse_address(payer or self.address, "payer")
         allowed = await self._stablecoin.allowance(self.address, self._terms.payments)
         if allowed < amount_usd6:
             await self._send(
                 self._terms.stablecoin,
                 self._stablecoin.encode("approve", self._terms.payments, amount_usd6),
             )
-        return await self._act("depositFor", payer or self.address, amount_usd6)
+        return await self._act("depositFor", payer, amount_usd6)
 
     def sign_deposit(
         self, amount_usd6: int, *, valid_before: int, token: Eip712Domain
@@ -98,6 +100,7 @@ class Wallet:
         """Let `key` spend up to a total limit, which includes what it has already spent, until
         `expires_at`.
         """
+        key = parse_address(key, "key")
         return await self._act("authorise", key, self._terms.gateway, limit_usd6, expires_at)
 
     async def sign_session(
@@ -108,7 +111,7 @@ class Wallet:
         """
         authorization = SessionAuthorization(
             self.address,
-            key,
+            parse_address(key, "key"),
             self._terms.gateway,
             limit_usd6,
             expires_at,
@@ -137,7 +140,7 @@ class Wallet:
         """Revoke a key immediately. What the gateway has locked stays collectable until the lock
         expires.
         """
-        return await self._act("revoke", key, self._terms.gateway)
+        return await self._act("revoke", parse_address(key, "key"), self._terms.gateway)
 
     # -- withdrawals ------------------------------------------------------------------------------
 

@@ -22,6 +22,7 @@ _FLOAT_DIGITS: Final = 15
 _SEPARATOR: Final = re.compile("[, \u00a0\u2009\u202f]")
 _GROUPED: Final = re.compile(rf"\d{{1,3}}({_SEPARATOR.pattern})\d{{3}}(?:\1\d{{3}})*(?:\.\d+)?")
 _ONE_COMMA: Final = re.compile(r"\d*,\d+")
+_LIKE_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.\d{3}")
 _SWAP: Final = str.maketrans(",.", ".,")
 
 
@@ -56,11 +57,22 @@ def parse_amount(value: object, field: str) -> int:
     return millionths.numerator
 
 
+def both_readings(text: str, decimal_mark: str = ".") -> str:
+    """A number with one comma or point, read with decimals and without: "1 or 1000" for 1,000.
+
+    The first reading never looks like thousands: 1,234 gives "1.2340 or 1234".
+    """
+    whole, part = re.split("[.,]", text)
+    decimal = f"{Decimal(f'{whole}.{part}'):f}".rstrip("0").removesuffix(".")
+    if _LIKE_THOUSANDS.fullmatch(decimal):
+        decimal += "0"
+    return f"{decimal.replace('.', decimal_mark)} or {Decimal(whole + part):f}"
+
+
 def _correction(text: str) -> str:
     """The expected spelling of a rejected text."""
     if _ONE_COMMA.fullmatch(text):
-        decimal, thousands = (Decimal(text.replace(",", mark)) for mark in (".", ""))
-        return f"{decimal:f} or {thousands:f}: the comma is ambiguous"
+        return f"{both_readings(text)}: the comma is ambiguous"
     swapped = text.translate(_SWAP)
     if _GROUPED.fullmatch(swapped):
         return f"{_SEPARATOR.sub('', swapped)}: the decimal point is a dot"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final
 
-from rackstream.domain.amounts import parse_amount
+from rackstream.domain.amounts import both_readings, parse_amount
 from rackstream.errors import Malformed, TableRefused
 
 _NO_READING: Final = frozenset({
@@ -134,9 +134,8 @@ def parse_amounts(cells: Sequence[tuple[int, str]], column: str, separator: str)
         if _ONE_GROUP.fullmatch(text) and has_thousands:
             text = text.replace(",", "")
         elif separator != "," and not points and ambiguous_mark(typed) == ".":
-            decimal = typed.replace(".", ",") if is_comma else f"{typed}0"
-            expected = f"{decimal} or {typed.replace('.', '')}: the point is ambiguous"
-            raise Malformed(field, typed, expected)
+            readings = both_readings(typed, "," if is_comma else ".")
+            raise Malformed(field, typed, f"{readings}: the point is ambiguous")
         try:
             amounts.append(parse_amount(text, field))
         except Malformed:

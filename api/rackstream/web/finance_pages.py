@@ -15,6 +15,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.domain.signing.codec import parse_address, parse_digest
 from rackstream.errors import ChainError, Unavailable, reason_of
 from rackstream.types import Address, ClusterId
+from rackstream.web.fields import bare_number
 from rackstream.web.figures import ClusterPage
 from rackstream.web.finance_desk import FinanceDesk
 from rackstream.web.offering_figures import (
@@ -144,7 +145,7 @@ async def get_subscribe(
     request: Request, address: str, clusters: str, shares: str = ""
 ) -> Response:
     """The transaction that subscribes shares, or the approval that it needs first."""
-    count = shares.strip()
+    count = bare_number(shares, "share")
     if not (count.isascii() and count.isdecimal() and len(count) <= _MAX_DIGITS and int(count)):
         raise TransactionRefused("Enter a whole number of shares, such as 100.", value=shares)
     investor = parse_address(address, "address")

@@ -32,6 +32,7 @@ from rackstream.errors import (
     ChainError,
     InvalidInput,
     Malformed,
+    MistypedAddress,
     NotFound,
     RackstreamError,
     Unavailable,
@@ -374,6 +375,10 @@ async def _failed(request: Request, error: Exception) -> Response:
         return site.page("unknown_cluster.html", status=status, cluster_id=error.value)
     if isinstance(error, NoHoldings):
         return site.page("no_holdings.html", status=status, address=error.value)
+    if isinstance(error, MistypedAddress):
+        return site.page(
+            "mistyped_address.html", status=status, address=error.value, advice=error.ADVICE
+        )
     if isinstance(error, Malformed):
         return site.page("address.html", status=status, address=error.value, expected=error.limit)
     if isinstance(error, WrongChain):

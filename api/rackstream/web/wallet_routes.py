@@ -12,7 +12,14 @@ from fastapi.routing import APIRoute
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.domain.signing.codec import parse_address, parse_digest, to_hex
-from rackstream.errors import ChainError, Malformed, RackstreamError, Unavailable, UnknownCluster
+from rackstream.errors import (
+    ChainError,
+    Malformed,
+    MistypedAddress,
+    RackstreamError,
+    Unavailable,
+    UnknownCluster,
+)
 from rackstream.service.web.problems import problem, status_of
 from rackstream.types import ClusterId
 from rackstream.web.wallet_actions import Outcome, PreparedTransaction, WalletActions
@@ -106,6 +113,8 @@ def parse_clusters(text: str) -> list[ClusterId]:
 
 def _words(error: RackstreamError) -> str:
     """An error as the page's reader understands it."""
+    if isinstance(error, MistypedAddress):
+        return f"This address has a typing error. {error.ADVICE}."
     if isinstance(error, Malformed):
         return f"This is not an address. Expected: {error.limit}."
     if isinstance(error, Unavailable | ChainError):

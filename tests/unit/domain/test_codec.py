@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import re
+
 import pytest
 from eth_utils.address import to_checksum_address
 from hypothesis import given
@@ -41,10 +43,15 @@ def test_parse_address__single_case_or_checksum__is_accepted(account: bytes) -> 
         assert parse_address(text, "agent") == spelled
 
 
-def test_parse_address__wrong_checksum__is_refused_with_the_right_one() -> None:
+def test_parse_address__wrong_checksum__names_a_typing_error_and_no_valid_address() -> None:
     right = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
-    with pytest.raises(Malformed, match=rf"agent .* checksum {right}"):
-        parse_address(right.replace("aA", "Aa"), "agent")
+    mistyped = right.replace("6053", "6035")
+    with pytest.raises(Malformed, match=r"agent .* has a typing error") as caught:
+        parse_address(mistyped, "agent")
+
+    error = caught.value
+    shown = f"{error.message} {error.value} {error.limit}"
+    assert set(re.findall("0x[0-9a-fA-F]{40}", shown)) == {mistyped}
 
 
 @pytest.mark.parametrize("text", ["", "0x", "0x12", "5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", 7])

@@ -56,7 +56,7 @@ def test_read_allocations__exported_list__is_that_of_the_clean_one(tmp_path: Pat
         (f"wallet,shares\n{A}\n", "row 2: 1 cells, the header has 2"),
         (f'wallet,shares\n{A},"2,75"\n', "shares in row 2 is '2,75', expected 2.75 or 275"),
         (f"wallet,shares\n{A},2,75\n", "row 2: 3 cells, the header has 2: a comma separates"),
-        (f"wallet;shares\n{A};1,234\n", "shares in row 2 is '1,234', expected 1.234 or 1234"),
+        (f"wallet;shares\n{A};1,234\n", "shares in row 2 is '1,234', expected 1.2340 or 1234"),
         (f"wallet;shares\n{A};1.234\n", "shares in row 2 is '1.234', expected 1.2340 or 1234"),
         (
             f"wallet;shares\n{A};1,5\n{B};1.5\n",

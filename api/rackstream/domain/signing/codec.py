@@ -9,7 +9,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import Malformed, OutOfRange
+from rackstream.errors import Malformed, MistypedAddress, OutOfRange
 from rackstream.types import JSON_SAFE_INTEGER, UINT64_MAX, Address, Digest, GpuId
 
 _BYTE_ORDER_MARK = b"\xef\xbb\xbf"
@@ -58,13 +58,14 @@ def parse_address(text: object, field: str) -> Address:
     An address in only lower or only upper case is accepted. In mixed case its checksum must match.
 
     Raises:
-        Malformed: Not an address, or its checksum is wrong.
+        Malformed: Not an address.
+        MistypedAddress: Its checksum is wrong.
     """
     if not isinstance(text, str) or _ADDRESS.match(text) is None:
         raise Malformed(field, text, "an address (0x and 40 hex digits)")
     address = to_address(bytes.fromhex(text[2:]))
     if text != address and text[2:] not in (text[2:].lower(), text[2:].upper()):
-        raise Malformed(field, text, f"the EIP-55 checksum {address}")
+        raise MistypedAddress(field, text)
     return address
 
 

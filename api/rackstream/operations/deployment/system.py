@@ -18,13 +18,13 @@ from typing import Any, Final, NoReturn, Protocol
 from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
-from eth_utils.address import is_address, to_checksum_address
 from eth_utils.crypto import keccak
 
 from rackstream.chain import roles
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import MARKET, not_deployed
-from rackstream.errors import RackstreamError
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import Malformed, MistypedAddress, RackstreamError
 from rackstream.operations.deployment.artifacts import (
     OFFERING,
     PER_CLUSTER,
@@ -316,9 +316,14 @@ def selector(contract: ContractInstance, function: str) -> bytes:
 
 def _checked_address(what: str, address: str) -> str:
     """`address` with its checksum."""
-    if not is_address(address) or int(address, 16) == 0:
-        raise DeploymentError(f"{what}: {address!r} is not an address, or is the zero address")
-    return str(to_checksum_address(address))
+    try:
+        if int(checked := parse_address(address, what), 16):
+            return checked
+    except MistypedAddress as error:
+        raise DeploymentError(error.message, value=address) from None
+    except Malformed:
+        pass
+    raise DeploymentError(f"{what}: {address!r} is not an address, or is the zero address")
 
 
 def _deploy_or_reuse(

@@ -6,10 +6,10 @@ from typing import Final, Literal
 
 from fastapi import APIRouter, Request, Response
 
-from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.trades.messages import describe_outcome, describe_revert
 from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft
+from rackstream.web.fields import parse_dollars, parse_shares
 from rackstream.web.market.market_desk import market_of
 from rackstream.web.market.wallet_steps import chosen, next_step, outcome_of, typed
 from rackstream.web.wallet_routes import ProblemRoute, parse_clusters
@@ -37,10 +37,10 @@ async def get_post_offer(
         draft = OfferDraft(
             cluster_id,
             side == "sell",
-            parse_amount(shares, "The number of shares"),
-            parse_amount(price, "The price"),
+            parse_shares(shares, "The number of shares"),
+            parse_dollars(price, "The price"),
             hours,
-            parse_amount(smallest.strip() or 0, "The smallest trade"),
+            parse_shares(smallest.strip() or "0", "The smallest trade"),
             parse_address(taker.strip(), "The other party") if taker.strip() else None,
         )
     return next_step(await market_of(request).planner().post(maker, draft))
@@ -51,7 +51,7 @@ async def get_take_offer(request: Request, address: str, shares: str, offer: str
     """The transaction that takes an offer, or the approval that it needs first."""
     taker = parse_address(address, "address")
     with typed():
-        units = parse_amount(shares, "The number of shares")
+        units = parse_shares(shares, "The number of shares")
     return next_step(await market_of(request).planner().take(taker, chosen(offer), units))
 
 

@@ -10,9 +10,8 @@ from typing import Final
 
 from fastapi import APIRouter, Request, Response
 
-from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import Malformed, NotFound
+from rackstream.errors import NotFound
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import (
     ShareLoanRefused,
@@ -22,7 +21,8 @@ from rackstream.features.share_loans.messages import (
 from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
 from rackstream.features.trades.plans import DEFAULT_HOURS, TradePlan
-from rackstream.formatting import UNIT, price
+from rackstream.formatting import price
+from rackstream.web.fields import parse_dollars, parse_rate, parse_shares, parse_whole
 from rackstream.web.market.wallet_steps import chosen, next_step, outcome_of, typed
 from rackstream.web.share_loans.loan_readings import share_loans_of
 from rackstream.web.wallet_routes import ProblemRoute, parse_clusters
@@ -59,12 +59,12 @@ async def get_post_offer(
     with typed():
         draft = lender_plans.LoanOfferDraft(
             cluster_id,
-            parse_amount(dollars, "The amount"),
-            parse_amount(limit, "The limit a share"),
-            _parse_rate(rate),
-            _parse_whole(notice, "The notice"),
-            _parse_whole(hours, "The number of hours"),
-            _parse_optional(smallest, "The smallest loan") or 0,
+            parse_dollars(dollars, "The amount"),
+            parse_dollars(limit, "The limit a share"),
+            parse_rate(rate),
+            parse_whole(notice, "The notice", "day"),
+            parse_whole(hours, "The number of hours"),
+            parse_dollars(smallest.strip() or "0", "The smallest loan"),
             parse_address(taker.strip(), "The borrower") if taker.strip() else None,
         )
     return next_step(await lender_plans.plan_offer(await _desk(request), draft))
@@ -81,8 +81,8 @@ async def get_borrow(
 ) -> Response:
     """Without `shares`, the fewest that are needed move to the loan wallet."""
     with typed():
-        amount = parse_amount(dollars, "The amount")
-        units = _parse_optional(shares, "The number of shares")
+        amount = parse_dollars(dollars, "The amount")
+        units = parse_shares(shares, "The number of shares") if shares.strip() else None
     desk = await _desk(request)
     return next_step(await borrower_plans.plan_borrowing(desk, chosen(offer), amount, units))
 
@@ -91,7 +91,7 @@ async def get_borrow(
 async def get_repay(request: Request, dollars: str = "") -> Response:
     """Without `dollars`, all."""
     with typed():
-        amount = _parse_optional(dollars, "The amount")
+        amount = parse_dollars(dollars, "The amount") if dollars.strip() else None
     desk, loan = await _loan(request)
     return next_step(await borrower_plans.plan_repayment(desk, loan, amount))
 
@@ -101,7 +101,7 @@ async def get_set_price(
     request: Request, dollars: str = "", hours: str = str(DEFAULT_HOURS)
 ) -> Response:
     with typed():
-        terms = parse_amount(dollars, "The price"), _parse_whole(hours, "The number of hours")
+        terms = parse_dollars(dollars, "The price"), parse_whole(hours, "The number of hours")
     return next_step(await borrower_plans.plan_price(*await _loan(request), *terms))
 
 
@@ -109,8 +109,8 @@ async def get_set_price(
 async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
     """`shown` is the price on the page, in 10⁻⁶ dollars. The borrower can raise it at any time."""
     with typed():
-        units = parse_amount(shares, "The number of shares")
-        shown_usd6 = _parse_whole(shown, "The price on the page")
+        units = parse_shares(shares, "The number of shares")
+        shown_usd6 = parse_whole(shown, "The price on the page")
     desk, loan = await _loan(request)
     # The floor rises with the interest, so 0.1 % more passes.
     if (asked := (await desk.position(loan)).price_usd6) > shown_usd6 * 1_001 // 1_000 + 1:
@@ -153,22 +153,3 @@ async def _loan(request: Request) -> tuple[ShareLoanDesk, ShareLoanId]:
 def _cluster_id(request: Request) -> int:
     with typed():
         return parse_clusters(request.query_params.get("clusters", ""))[0]
-
-
-def _parse_optional(text: str, field: str) -> int | None:
-    return parse_amount(text, field) if text.strip() else None
-
-
-def _parse_whole(text: str, field: str) -> int:
-    whole, rest = divmod(parse_amount(text, field), UNIT)
-    if rest:
-        raise Malformed(field, text, "a whole number")
-    return whole
-
-
-def _parse_rate(text: str) -> int:
-    """Per cent as basis points."""
-    bps, rest = divmod(parse_amount(text.strip().removesuffix("%"), "The rate"), UNIT // 100)
-    if rest:
-        raise Malformed("The rate", text, "at most two decimals")
-    return bps

@@ -1,0 +1,51 @@
+"""Parses the numbers of forms. A field accepts what the pages print, such as "1,000 shares".
+
+On a page a comma before three digits separates thousands, because the page writes them so. The
+functions raise Malformed.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from rackstream.domain.amounts import parse_amount
+from rackstream.errors import Malformed
+from rackstream.formatting import UNIT
+
+_THOUSANDS: Final = re.compile(r"\$?[1-9]\d{0,2}(?:,\d{3})+")
+
+
+def bare_number(text: str, *units: str) -> str:
+    """`text` without the `units` that follow it, and without the commas of a whole number."""
+    number = text.strip()
+    for unit in reversed(units):
+        if number.endswith((unit, f"{unit}s")):
+            number = number[: number.rindex(unit)].rstrip()
+    return number.replace(",", "") if _THOUSANDS.fullmatch(number) else number
+
+
+def parse_dollars(text: str, field: str) -> int:
+    """Dollars as millionths."""
+    return parse_amount(bare_number(text, "a share", "each"), field)
+
+
+def parse_shares(text: str, field: str) -> int:
+    """Shares as millionths."""
+    return parse_amount(bare_number(text, "share"), field)
+
+
+def parse_whole(text: str, field: str, *units: str) -> int:
+    """A whole number, such as "30 days" with the unit "day"."""
+    whole, rest = divmod(parse_amount(bare_number(text, *units), field), UNIT)
+    if rest:
+        raise Malformed(field, text, "a whole number")
+    return whole
+
+
+def parse_rate(text: str) -> int:
+    """Per cent a year as basis points."""
+    bps, rest = divmod(parse_amount(bare_number(text, "%", "a year"), "The rate"), UNIT // 100)
+    if rest:
+        raise Malformed("The rate", text, "at most two decimals")
+    return bps

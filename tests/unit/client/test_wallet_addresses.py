@@ -1,0 +1,28 @@
+"""The client refuses a mistyped address before it asks the chain."""
+
+from __future__ import annotations
+
+import pytest
+
+from rackstream.client.voucher_channel import Terms
+from rackstream.client.wallet import Wallet
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import MistypedAddress
+
+RIGHT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
+MISTYPED = RIGHT.replace("6053", "6035")
+
+
+async def test_wallet__mistyped_address__is_refused(tmp_path):
+    wallet = Wallet(None, Signer(bytes(31) + b"\x01"), Terms(1, RIGHT, RIGHT, RIGHT))
+
+    for call in (
+        wallet.deposit(1, MISTYPED),
+        wallet.authorise(MISTYPED, 1, 1),
+        wallet.sign_session(MISTYPED, 1, 1, deadline=1),
+        wallet.revoke(MISTYPED),
+    ):
+        with pytest.raises(MistypedAddress):
+            await call
+    with pytest.raises(MistypedAddress):
+        Terms.from_record(tmp_path, chain_id=1, gateway=MISTYPED)

@@ -1,0 +1,29 @@
+"""Mistyped input is refused, and no message offers a wrong value to paste back."""
+
+from __future__ import annotations
+
+import pytest
+
+from rackstream.errors import Malformed
+from rackstream.operations.deployment.system import DeploymentError, RoleHolders
+from rackstream.tables.numbers import parse_amounts
+
+RIGHT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
+
+
+def test_role_holders__mistyped_admin__is_refused():
+    with pytest.raises(DeploymentError, match=r"admin .* has a typing error"):
+        RoleHolders(RIGHT.replace("6053", "6035"), *5 * [RIGHT], [])
+
+
+@pytest.mark.parametrize(
+    ("cells", "readings"),
+    [
+        (["1.000"], "1 or 1000"),
+        (["1.000", "2,5"], "1 or 1000"),
+        (["1.234", "2,5"], "1,2340 or 1234"),
+    ],
+)
+def test_parse_amounts__ambiguous_point__offers_unambiguous_readings(cells, readings):
+    with pytest.raises(Malformed, match=f"expected {readings}: the point"):
+        parse_amounts(list(enumerate(cells, start=2)), "shares", ";")
