@@ -39,6 +39,7 @@
     │   ├── DeploymentMissing      no deployment record for a contract
     │   ├── DeploymentMalformed    invalid deployment record
     │   ├── DatabaseBusy           another process uses this database
+    │   ├── DatabaseDenied         the database's role lacks rights
     │   ├── DatabasePooled         the address leads to a connection pooler in transaction mode
     │   ├── DatabaseOfAnother      the database belongs to another account, chain or contract
     │   └── PortTaken              another process listens on this port
@@ -53,6 +54,7 @@
         ├── ChainTimeout           the node did not respond in time
         ├── ChainBehind            the node is too many blocks behind others
         ├── StoreUnavailable       the database cannot be reached
+        │   └── DatabaseReadOnly   the server rejects writes
         ├── Busy                   the limit of concurrent expensive requests is reached
         ├── UpstreamUnavailable    no inference server responds or has capacity
         ├── PeerUnavailable        another reporter does not respond
@@ -522,8 +524,18 @@ class DeploymentMalformed(ConfigurationError):
 class DatabaseBusy(ConfigurationError):
     code = "database-busy"
 
-    def __init__(self, database: str) -> None:
-        super().__init__(f"another process uses database {database!r}", value=database)
+    def __init__(self, database: str, holder: str) -> None:
+        super().__init__(f"another process uses database {database!r}: {holder}", value=database)
+
+
+class DatabaseDenied(ConfigurationError):
+    code = "database-denied"
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(
+            f"the database's role lacks rights: {reason}. Connect as the owner of the database and"
+            " its tables (CREATE DATABASE name OWNER role)"
+        )
 
 
 class DatabasePooled(ConfigurationError):
@@ -669,6 +681,16 @@ class StoreUnavailable(Unavailable):
             r'(server at )?"[^"]*"', lambda quoted: quoted[0] if quoted[1] else "…", reason
         )
         super().__init__(f"the database cannot be reached: {shown}")
+
+
+class DatabaseReadOnly(StoreUnavailable):
+    """Services wait, because a server is read-only for a while during a failover."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "the server is read-only (a replica, or default_transaction_read_only is on);"
+            " use the address of the primary"
+        )
 
 
 class Busy(Unavailable):

@@ -66,7 +66,7 @@ from rackstream.gateway.x402.external_settlements import ExternalSettlements
 from rackstream.gateway.x402.facilitator import Facilitator
 from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.gateway.x402.refunds import RefundSender
-from rackstream.service.lifecycle import Lease, run_service
+from rackstream.service.lifecycle import run_service
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.gas_cost import GasCost
 from rackstream.service.transactions.sender import Sender
@@ -277,7 +277,6 @@ class Gateway:
             authority=Authority(client, deployment.address_of("Authority")),
         )
         self._lease_monitor = LeaseMonitor(config.fleet, client, deployment)
-        self._lease = Lease(database)
         self._trace_lock = asyncio.Lock()
         self._is_started = False
 
@@ -302,7 +301,7 @@ class Gateway:
                     ),
                 },
                 metrics=self.metrics,
-                lease=self._lease,
+                lock=self._database.lock,
             )
         finally:
             await self._upstreams.close()
@@ -406,8 +405,7 @@ class Gateway:
     async def _start(self) -> None:
         deployment = self._config.deployment
         await self._client.connect()
-        await self._lease.hold()
-        await self._database.migrate()
+        await self._database.open()
         for signed in self.fleet.quotes:
             await require_registered(self._models, signed.quote)
         for statement in self.fleet.statements.values():

@@ -19,7 +19,7 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block
-from rackstream.errors import DatabaseBusy, NotStarted, StoreUnavailable
+from rackstream.errors import DatabaseBusy, DatabaseReadOnly, NotStarted, StoreUnavailable
 from rackstream.index.comparison import ACCOUNTS_PER_MINUTE, IndexComparison
 from rackstream.index.indexer import ChainIndexer
 from rackstream.index.metrics import IndexMetrics
@@ -126,6 +126,7 @@ class ChainIndex:
         """Raises StoreUnavailable, and NotStarted until the database has its tables."""
         if not self._is_open:
             raise NotStarted("the index is not open yet")
+        await self._database.ping()
         position = await self._store.position()
         return IndexStatus(
             None if position is None else position.number,
@@ -149,18 +150,18 @@ class ChainIndex:
         await self._database.bind(
             DatabaseIdentity(_NOBODY, self._client.chain_id, registry.address, Digest(origin.hash))
         )
-        with suppress(DatabaseBusy):
-            await self._database.check_lease()
+        with suppress(DatabaseBusy, DatabaseReadOnly):
+            await self._database.lock.acquire()
         self._is_open = True
 
     async def _follow(self) -> None:
         is_writer = True
         while True:
             try:
-                await self._database.check_lease()
-            except DatabaseBusy:
+                await self._database.lock.acquire()
+            except (DatabaseBusy, DatabaseReadOnly) as error:
                 if is_writer:
-                    _log.info("another process writes the index")
+                    _log.info("another process writes the index", reason=error.message)
                 is_writer = False
                 await self._indexer.observe()
             except StoreUnavailable:

@@ -35,7 +35,7 @@ from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.keeper.share_loan_tasks import ShareLoanTaskFinder
 from rackstream.keeper.tasks import Task, TaskFinder
-from rackstream.service.lifecycle import Lease, run_service
+from rackstream.service.lifecycle import run_service
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import LocalSigner
@@ -86,7 +86,6 @@ class Keeper:
             *config.rpc_urls, chain_id=deployment.chain_id, origin=deployment.origin
         )
         self._database = Database(config.database_url)
-        self._lease = Lease(self._database)
         self._transactions = TransactionStore(self._database)
         self._waterfall = Waterfall(client, deployment.address_of("Waterfall"))
         self._finder = TaskFinder(
@@ -168,7 +167,7 @@ class Keeper:
                     ),
                 },
                 metrics=self.metrics,
-                lease=self._lease,
+                lock=self._database.lock,
             )
         finally:
             await self._http.aclose()
@@ -200,8 +199,7 @@ class Keeper:
     async def _start(self) -> None:
         deployment = self._config.deployment
         await self._client.connect()
-        await self._lease.hold()
-        await self._database.migrate()
+        await self._database.open()
         origin = await self._client.block(deployment.contracts["Waterfall"].block)
         await self._database.bind(
             DatabaseIdentity(

@@ -49,7 +49,7 @@ from rackstream.oracle.samples.evidence import EvidenceBuilder
 from rackstream.oracle.samples.ingest import Ingest
 from rackstream.oracle.samples.manifest_exchange import ManifestExchange
 from rackstream.oracle.samples.manifests import Manifests
-from rackstream.service.lifecycle import Lease, run_service
+from rackstream.service.lifecycle import run_service
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import SigningAccount
@@ -275,7 +275,6 @@ class Reporter:
         self._is_started = False
         # Why the database cannot be used yet.
         self._start_failure: RackstreamError | None = NotStarted("not connected yet")
-        self._lease = Lease(database)
         self.ingest.on_accepted(self._proposer.wake)
         for wake in (self._proposer.wake, self._transmitter.wake, self._report_indexer.wake):
             watch.on_block(wake)
@@ -308,7 +307,7 @@ class Reporter:
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
                 },
                 metrics=self.metrics,
-                lease=self._lease,
+                lock=self._database.lock,
             )
         finally:
             await self._close()
@@ -320,7 +319,7 @@ class Reporter:
 
     async def health(self) -> Health:
         """Whether the reporter can work now, and what prevents it."""
-        database = self._start_failure or self._lease.failure
+        database = self._start_failure
         if self._is_started:
             try:
                 await self._database.ping()
@@ -361,8 +360,7 @@ class Reporter:
     async def _start(self) -> None:
         config = self._config
         await self._client.connect()
-        await self._lease.hold()
-        await self._database.migrate()
+        await self._database.open()
         oracle = config.deployment.contracts["MetricsOracle"]
         origin = await self._client.block(oracle.block)
         await self._database.bind(

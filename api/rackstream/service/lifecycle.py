@@ -1,7 +1,7 @@
 """A service's lifecycle: it starts once the database and the node are available, then runs its
 loops.
 
-1. One process holds the lease of its database, from its start to its end.
+1. One process holds the lock of its database, from its start to its end.
 2. Starting is retried while the database or the node is unreachable.
 3. A loop that crashes is restarted after a growing pause. An unreachable or misbehaving node or
    database is not a crash: the loop waits and tries again.
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from typing import Final, Protocol
 
 import structlog
@@ -19,59 +18,13 @@ import structlog
 from rackstream.errors import (
     ChainError,
     ConfigurationError,
-    DatabaseBusy,
     RackstreamError,
-    StoreUnavailable,
     Unavailable,
     WrongChain,
 )
-from rackstream.store.database import Database
+from rackstream.store.database_lock import DatabaseLock
 
 _log = structlog.get_logger(__name__)
-
-# Interval for checking that the database is reachable and the lease is still held.
-_LEASE_POLL_SECONDS: Final = 1.0
-
-# The database server may need a moment to notice that a process was killed. If the lease is still
-# taken after these tries, the other process is alive.
-_LEASE_ATTEMPTS: Final = 5
-
-
-class Lease:
-    """A process's exclusive right to a database. `failure` says why the database cannot be reached;
-    None if it can.
-    """
-
-    def __init__(self, database: Database) -> None:
-        self._database = database
-        self.failure: StoreUnavailable | None = None
-
-    async def hold(self) -> None:
-        """Take the lease, or confirm that it is still held.
-
-        Raises:
-            DatabaseBusy: Another running process holds it.
-            StoreUnavailable: The database server cannot be reached.
-        """
-        for _ in range(_LEASE_ATTEMPTS):
-            with suppress(DatabaseBusy):
-                await self._database.check_lease()
-                return
-            await asyncio.sleep(_LEASE_POLL_SECONDS)
-        await self._database.check_lease()
-
-    async def keep(self) -> None:
-        """Keep the lease until cancelled. Raises DatabaseBusy if another process has taken it."""
-        while True:
-            try:
-                await self.hold()
-            except StoreUnavailable as error:
-                if self.failure is None:
-                    _log.warning("database unreachable", reason=error.message)
-                self.failure = error
-            else:
-                self.failure = None
-            await asyncio.sleep(_LEASE_POLL_SECONDS)
 
 
 class LoopMetrics(Protocol):
@@ -140,7 +93,7 @@ async def run_service(
     on_wait: Callable[[RackstreamError], None] = lambda _: None,
     loops: Mapping[str, Callable[[], Awaitable[None]]],
     metrics: LoopMetrics,
-    lease: Lease,
+    lock: DatabaseLock,
 ) -> None:
     """Start, retrying while dependencies are unavailable, and run until cancelled. `on_wait` gets
     the reason of each failed attempt.
@@ -154,7 +107,7 @@ async def run_service(
         async with asyncio.TaskGroup() as group:
             group.create_task(supervise(loops, metrics), name="work")
             # This ends only with an error, when another process has taken the database.
-            group.create_task(lease.keep(), name="lease")
+            group.create_task(lock.keep(), name="database-lock")
     except* ConfigurationError as errors:
         raise errors.exceptions[0] from None
 

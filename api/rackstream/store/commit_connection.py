@@ -6,7 +6,8 @@ COMMIT. On a busy machine each of them waits for the CPU.
 After a connection was lost, the server may still execute statements that were sent on it, at any
 later time. Each connection therefore acquires an advisory lock first, which the server releases
 only when it has finished with the connection. Until then, no new connection can write, and no
-reader can acquire the lock (`Database.settled`).
+reader can acquire the lock (`Database.settled`). The server ends the connection when it is silent,
+so that the lock is not held for ever.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import select
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, LiteralString
 
-import psycopg
+from rackstream.store.connection import WatchedConnection
 
 LOCK: Final = "pg_advisory_lock(0, 1)"
 XACT_LOCK: Final = "pg_advisory_xact_lock(0, 1)"
@@ -26,10 +27,15 @@ XACT_LOCK: Final = "pg_advisory_xact_lock(0, 1)"
 class CommitConnection:
     """One connection, opened when it is first used and reopened after it was lost."""
 
-    def __init__(self, connect: Callable[[], Awaitable[psycopg.AsyncConnection]]) -> None:
-        """`connect` returns connections in autocommit mode."""
+    def __init__(
+        self,
+        connect: Callable[[], Awaitable[WatchedConnection]],
+        admit: Callable[[WatchedConnection], Awaitable[None]],
+    ) -> None:
+        """`connect` returns connections in autocommit mode. `admit` raises if one may not write."""
         self._connect = connect
-        self._connection: psycopg.AsyncConnection | None = None
+        self._admit = admit
+        self._connection: WatchedConnection | None = None
         self._turn = asyncio.Lock()
 
     async def commit(self, statement: LiteralString, values: Mapping[str, Any]) -> None:
@@ -50,11 +56,13 @@ class CommitConnection:
         async with self._turn:
             await self._drop()
 
-    async def _open(self) -> psycopg.AsyncConnection:
-        if self._connection is not None and _was_lost(self._connection):
+    async def _open(self) -> WatchedConnection:
+        if self._connection is not None and _is_stale(self._connection):
             await self._drop()
         if self._connection is None:
             self._connection = await self._connect()
+            await self._connection.expire_when_idle()
+            await self._admit(self._connection)
             await self._connection.execute(f"select {LOCK}")
         return self._connection
 
@@ -64,6 +72,8 @@ class CommitConnection:
             await connection.close()
 
 
-def _was_lost(connection: psycopg.AsyncConnection) -> bool:
-    """Whether the idle connection has unread data, which means that the server closed it."""
+def _is_stale(connection: WatchedConnection) -> bool:
+    """Whether the server may soon close the idle connection, or has: then it has unread data."""
+    if connection.idle_seconds > connection.timeouts.session_seconds / 2:
+        return True
     return bool(select.select([connection.fileno()], [], [], 0)[0])

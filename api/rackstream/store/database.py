@@ -1,30 +1,40 @@
-"""A service's database: connections, migrations, owner, and the lease of the running process."""
+"""A service's database: connections, migrations and owner."""
 
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, LiteralString
+from typing import Any, Final, LiteralString, cast
 
-import psycopg
-from sqlalchemy import Connection, Row, create_engine, event, insert, inspect, select, text
-from sqlalchemy.engine.interfaces import DBAPIConnection
-from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError
-from sqlalchemy.exc import TimeoutError as PoolTimeout
+from psycopg.errors import ReadOnlySqlTransaction
+from sqlalchemy import Connection, Row, event, insert, inspect, select, text
+from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
 
 from rackstream.domain.signing.codec import address_bytes, to_address, to_hex
 from rackstream.errors import (
-    DatabaseBusy,
+    DatabaseDenied,
     DatabaseOfAnother,
     DatabasePooled,
+    DatabaseReadOnly,
+    RackstreamError,
     StoreUnavailable,
 )
 from rackstream.store import tables
 from rackstream.store.commit_connection import XACT_LOCK, CommitConnection
+from rackstream.store.connection import Timeouts, WatchedConnection, translated_errors
+from rackstream.store.database_lock import (
+    DatabaseLock,
+    LockHolder,
+    find_holder,
+    is_pooled,
+    is_read_only,
+)
 from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
@@ -34,25 +44,17 @@ HEAD: Final = "0016"
 
 POOL_SIZE: Final = 8
 POOL_TIMEOUT_SECONDS: Final = 5.0
-CONNECT_TIMEOUT_SECONDS: Final = 5
-
-# Errors that mean a lost connection, from SQLAlchemy and from psycopg itself.
-_LOST: Final = (
-    OperationalError,
-    InterfaceError,
-    PoolTimeout,
-    psycopg.OperationalError,
-    psycopg.InterfaceError,
-)
-
-# Other clients of a busy pooler can hide in one check that it shares sessions.
-_SESSION_CHECKS: Final = 3
-
-# The key of the advisory lock that a service's process holds.
-_LEASE_KEY: Final = 0x7261636B
 
 # Held by whoever creates the tables or sets the owner.
 _SETUP_LOCK: Final = "pg_advisory_xact_lock(0, 2)"
+
+_MIGRATING: Final = threading.Lock()
+
+_TABLE_RIGHTS: Final = """
+select relname, pg_has_role(relowner, 'usage') as is_owner,
+    has_table_privilege(oid, 'select') and has_table_privilege(oid, 'insert') as is_usable
+from pg_class where relname = any(:names) and pg_table_is_visible(oid) order by relname
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,55 +80,70 @@ class DatabaseIdentity:
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
     """What is in a database: the newest migration, whose it is (both None while that is open), and
-    whether a process holds the lease. `is_pooled`: see DatabasePooled.
+    who holds its lock. `obstacle` is the reason why a service cannot use it, if there is one.
     """
 
     revision: str | None
     identity: DatabaseIdentity | None
-    is_leased: bool
-    is_pooled: bool
+    holder: LockHolder | None
+    obstacle: RackstreamError | None
 
 
 class Database:
-    """Connections to one PostgreSQL database. Lost connections surface as StoreUnavailable."""
+    """Connections to one PostgreSQL database. Lost and silent connections surface as
+    StoreUnavailable, missing rights as DatabaseDenied.
+    """
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, timeouts: Timeouts | None = None) -> None:
         """`url` is an SQLAlchemy address, e.g. `postgresql+psycopg://user@host/name`."""
         self.url = url
+        self._timeouts = timeouts or Timeouts()
         self._engine = create_async_engine(
             url,
+            async_creator=partial(self._connect, autocommit=False),
             pool_size=POOL_SIZE,
             max_overflow=0,
             pool_timeout=POOL_TIMEOUT_SECONDS,
             # A server that was restarted leaves dead connections in the pool; asking first costs
             # 0.2 ms and spares every caller a retry.
             pool_pre_ping=True,
-            connect_args={"connect_timeout": CONNECT_TIMEOUT_SECONDS},
         )
-        event.listen(self._engine.sync_engine, "connect", _disable_jit)
-        self._pipe = CommitConnection(self._connect)
-        self._lease: AsyncConnection | None = None
-        self._has_sessions = False
+        event.listen(self._engine.sync_engine, "handle_error", _reconnect_if_read_only)
+        self.lock = DatabaseLock(self._connect, self._timeouts)
+        self._pipe = CommitConnection(self._connect, self.lock.admit)
+        self._ping: asyncio.Task[StoreUnavailable | None] | None = None
+
+    async def open(self) -> None:
+        """Become the database's only writer, and migrate its tables.
+
+        Raises DatabaseDenied, and the errors of `DatabaseLock.acquire`.
+        """
+        await self.lock.hold()
+        async with self.reading() as connection:
+            await _require_rights(connection, await connection.run_sync(_revision))
+        await self.migrate()
 
     @asynccontextmanager
     async def reading(self) -> AsyncIterator[AsyncConnection]:
         """A connection for queries."""
-        with _translated():
+        with translated_errors():
             async with self._engine.connect() as connection:
                 yield connection
 
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[AsyncConnection]:
         """A connection whose queries all see the same snapshot."""
-        with _translated():
+        with translated_errors():
             async with self._engine.connect() as connection:
                 yield await connection.execution_options(isolation_level="REPEATABLE READ")
 
     @asynccontextmanager
     async def writing(self) -> AsyncIterator[AsyncConnection]:
         """A transaction, committed durably when the `with` block ends without an error."""
-        with _translated():
+        with translated_errors():
             async with self._engine.begin() as connection:
+                raw = await connection.get_raw_connection()
+                await self.lock.admit(cast("WatchedConnection", raw.driver_connection))
                 yield connection
 
     async def commit(self, statement: LiteralString, values: Mapping[str, Any]) -> None:
@@ -135,7 +152,7 @@ class Database:
 
         Raises StoreUnavailable; then the statement may or may not have been committed.
         """
-        with _translated():
+        with translated_errors():
             await self._pipe.commit(statement, values)
 
     @asynccontextmanager
@@ -149,82 +166,51 @@ class Database:
             yield connection
 
     async def ping(self) -> None:
-        """Raise StoreUnavailable if the server does not respond."""
-        async with self.reading() as connection:
-            await connection.execute(text("select 1"))
+        """Raise StoreUnavailable if the lock was lost, or the server does not respond in time."""
+        if self.lock.failure is not None:
+            raise self.lock.failure.with_traceback(None)
+        # The query is left running, because cancelling it would wait for the server too.
+        if self._ping is None or self._ping.done():
+            self._ping = asyncio.create_task(self._ping_failure())
+        ping, seconds = self._ping, self._timeouts.answer_seconds
+        await asyncio.wait([ping], timeout=seconds)
+        failure = ping.result() if ping.done() else StoreUnavailable(f"no answer for {seconds:g} s")
+        if failure is not None:
+            raise failure
 
     async def inspect(self) -> DatabaseState:
-        """The database's state; changes nothing. Raises StoreUnavailable."""
+        """The database's state; changes nothing.
+
+        Raises StoreUnavailable, and DatabaseDenied if the role may not read it.
+        """
+        obstacle: RackstreamError | None = None
         async with self.reading() as connection:
             revision = await connection.run_sync(_revision)
             row = None
             if revision is not None:
                 row = (await connection.execute(select(tables.identity))).one_or_none()
-            is_leased = await connection.scalar(
-                text(
-                    "select exists(select from pg_locks where locktype = 'advisory' and granted"
-                    " and classid = 0 and objid = :key and database ="
-                    " (select oid from pg_database where datname = current_database()))"
-                ),
-                {"key": _LEASE_KEY},
-            )
-        return DatabaseState(
-            revision,
-            None if row is None else _identity(row),
-            bool(is_leased),
-            await self._is_pooled(),
-        )
+            try:
+                await _require_rights(connection, revision)
+            except DatabaseDenied as denied:
+                obstacle = denied
+        with translated_errors():
+            async with await self._connect() as session:
+                holder = await find_holder(session)
+                if await is_read_only(session):
+                    obstacle = DatabaseReadOnly()
+            if await is_pooled(self._connect):
+                obstacle = DatabasePooled()
+        return DatabaseState(revision, None if row is None else _identity(row), holder, obstacle)
 
     async def migrate(self) -> None:
-        """Migrate the tables to this version. Raises StoreUnavailable."""
-        await asyncio.to_thread(migrate, self.url)
-
-    async def acquire_lease(self) -> None:
-        """Make this process the only user of the database, until it ends or calls `release_lease`.
-
-        Raises:
-            DatabaseBusy: Another process holds the lease.
-            DatabasePooled: A connection pooler prevents leases.
-        """
-        if not self._has_sessions:
-            if await self._is_pooled():
-                raise DatabasePooled
-            self._has_sessions = True
-        with _translated():
-            await self._drop_lease()
-            connection = await self._engine.connect()
-            try:
-                held = await connection.scalar(
-                    text("select pg_try_advisory_lock(:key)"), {"key": _LEASE_KEY}
-                )
-                # The lock belongs to the session, so the transaction can end.
-                await connection.commit()
-            except BaseException:
-                await connection.close()
-                raise
-            if not held:
-                await connection.close()
-                raise DatabaseBusy(self._engine.url.database or "")
-            self._lease = connection
-
-    async def check_lease(self) -> None:
-        """Acquire the lease again if the connection that held it was lost.
-
-        Raises DatabaseBusy or StoreUnavailable.
-        """
-        if self._lease is not None:
-            try:
-                await self._lease.execute(text("select 1"))
-                await self._lease.commit()
-                return
-            except DBAPIError:
-                # The session ended, and its lock was released.
-                pass
-        await self.acquire_lease()
-
-    async def release_lease(self) -> None:
-        """Release the lease, so that another process can use the database."""
-        await self._drop_lease()
+        """Migrate the tables to this version. Raises StoreUnavailable and DatabaseDenied."""
+        async with self.writing() as connection:
+            # Hosting providers often limit the time of a statement.
+            await connection.execute(text("set local statement_timeout = 0"))
+            # Another process may be creating the tables.
+            await connection.execute(text(f"select {_SETUP_LOCK}"))
+            if await connection.run_sync(_revision) != HEAD:
+                await _upgrade(connection)
 
     async def bind(self, identity: DatabaseIdentity) -> None:
         """Set the database's owner if it has none.
@@ -251,61 +237,35 @@ class Database:
 
     async def close(self) -> None:
         """Close every connection."""
-        await self._drop_lease()
+        if self._ping is not None:
+            self._ping.cancel()
+            await asyncio.wait([self._ping])
         await self._pipe.close()
+        await self.lock.release()
         await self._engine.dispose()
 
-    async def _is_pooled(self) -> bool:
-        """Whether a pooler gives every transaction another session of the server: two open
-        connections then share a session, or one connection changes it.
-        """
-        async with self.reading() as first, self.reading() as second:
-            for _ in range(_SESSION_CHECKS):
-                sessions = [await _session(one) for one in (first, second, first)]
-                if sessions[0] == sessions[1] or sessions[0] != sessions[2]:
-                    return True
-        return False
+    async def _ping_failure(self) -> StoreUnavailable | None:
+        try:
+            async with self.reading() as connection:
+                await connection.execute(text("select 1"))
+        except StoreUnavailable as error:
+            return error
+        return None
 
-    async def _connect(self) -> psycopg.AsyncConnection:
-        """Open a connection outside the pool."""
-        arguments, options = self._engine.dialect.create_connect_args(self._engine.url)
-        options["connect_timeout"] = CONNECT_TIMEOUT_SECONDS
-        return await psycopg.AsyncConnection.connect(*arguments, **options, autocommit=True)
-
-    async def _drop_lease(self) -> None:
-        lease, self._lease = self._lease, None
-        if lease is None:
-            return
-        if not lease.invalidated:
-            # Unlock first, because the server may notice a closed connection only after a while.
-            unlock = lease.execute(text("select pg_advisory_unlock(:key)"), {"key": _LEASE_KEY})
-            with suppress(DBAPIError, TimeoutError):
-                await asyncio.wait_for(unlock, CONNECT_TIMEOUT_SECONDS)
-        with suppress(DBAPIError):
-            # Without invalidation, closing would return the connection to the pool.
-            await lease.invalidate()
-            await lease.close()
+    async def _connect(self, *, autocommit: bool = True) -> WatchedConnection:
+        _, options = self._engine.dialect.create_connect_args(self._engine.url)
+        return await WatchedConnection.open(options, self._timeouts, autocommit=autocommit)
 
 
 def migrate(url: str) -> None:
-    """Migrate the database at `url` to this version. Raises StoreUnavailable."""
-    engine = create_engine(url, connect_args={"connect_timeout": CONNECT_TIMEOUT_SECONDS})
-    try:
-        with _translated(), engine.begin() as connection:
-            # Another process may be creating the tables.
-            connection.execute(text(f"select {_SETUP_LOCK}"))
-            if _revision(connection) == HEAD:
-                return
-            # Imported here because it takes a third of a second and is rarely needed.
-            from alembic import command
-            from alembic.config import Config
-
-            configuration = Config()
-            configuration.set_main_option("script_location", str(MIGRATIONS))
-            configuration.attributes["connection"] = connection
-            command.upgrade(configuration, HEAD)
-    finally:
-        engine.dispose()
+    """`Database.migrate`, for callers without an event loop."""
+    database = Database(url)
+    # With a factory, the runner leaves the thread's current event loop alone.
+    with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+        try:
+            runner.run(database.migrate())
+        finally:
+            runner.run(database.close())
 
 
 def revisions() -> frozenset[str]:
@@ -313,12 +273,41 @@ def revisions() -> frozenset[str]:
     return frozenset(path.name.split("_")[0] for path in (MIGRATIONS / "versions").glob("*_*.py"))
 
 
-def _disable_jit(connection: DBAPIConnection, _: object) -> None:
-    """PostgreSQL takes a third of a second to compile a query with many index look-ups, which runs
-    in milliseconds. Poolers refuse this setting as an option of the connection.
-    """
-    connection.cursor().execute("set jit = off")
-    connection.commit()
+async def _upgrade(connection: AsyncConnection) -> None:
+    # Imported here because it takes a third of a second and is rarely needed.
+    from alembic import command
+    from alembic.config import Config
+
+    configuration = Config()
+    configuration.set_main_option("script_location", str(MIGRATIONS))
+    configuration.attributes["connection"] = connection.sync_connection
+    # Alembic keeps the running migration in global variables.
+    while not _MIGRATING.acquire(blocking=False):  # noqa: ASYNC110 - shared by event loops
+        await asyncio.sleep(0.05)
+    try:
+        await connection.run_sync(lambda _: command.upgrade(configuration, HEAD))
+    finally:
+        _MIGRATING.release()
+
+
+async def _require_rights(connection: AsyncConnection, revision: str | None) -> None:
+    """Raise DatabaseDenied unless the role can bring the tables to this version and use them."""
+    must_migrate = revision != HEAD
+    may_create = text("select has_schema_privilege(current_schema(), 'create')")
+    if must_migrate and not await connection.scalar(may_create):
+        raise DatabaseDenied("it may not create tables")
+    names = {"names": list(tables.metadata.tables)}
+    for table in await connection.execute(text(_TABLE_RIGHTS), names):
+        if must_migrate and not table.is_owner:
+            raise DatabaseDenied(f"it must own table {table.relname} to migrate it")
+        if not table.is_usable:
+            raise DatabaseDenied(f"it may not read and write table {table.relname}")
+
+
+def _reconnect_if_read_only(context: ExceptionContext) -> None:
+    """After a failover, the pool's connections may still lead to the former primary."""
+    if isinstance(context.original_exception, ReadOnlySqlTransaction):
+        context.is_disconnect = True
 
 
 def _revision(connection: Connection) -> str | None:
@@ -327,31 +316,6 @@ def _revision(connection: Connection) -> str | None:
         return None
     revision = connection.scalar(text("select version_num from alembic_version"))
     return None if revision is None else str(revision)
-
-
-async def _session(connection: AsyncConnection) -> int:
-    """The server's process for a transaction on this connection."""
-    process = await connection.scalar(text("select pg_backend_pid()"))
-    await connection.commit()
-    return int(process or 0)
-
-
-class _translated:
-    """Converts lost connections to StoreUnavailable. Other errors are bugs and are not caught."""
-
-    def __enter__(self) -> None:
-        return None
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        if isinstance(error, _LOST):
-            raise StoreUnavailable(_reason(error)) from error
-        if isinstance(error, DBAPIError) and error.connection_invalidated:
-            raise StoreUnavailable(_reason(error)) from error
-
-
-def _reason(error: Exception) -> str:
-    origin = error.orig if isinstance(error, DBAPIError) else error
-    return str(origin).strip().splitlines()[0] if str(origin).strip() else type(origin).__name__
 
 
 def _identity(row: Row[*tuple[Any, ...]]) -> DatabaseIdentity:

@@ -18,6 +18,7 @@ from rackstream.errors import ChainUnavailable, NotStarted, StoreUnavailable
 from rackstream.index import chain_index
 from rackstream.index.chain_index import ChainIndex
 from rackstream.store.database import Database
+from rackstream.store.database_lock import DatabaseLock
 from rackstream.web.app import create_app
 from tests.unit.index.conftest import address
 
@@ -60,7 +61,7 @@ async def _until(index: ChainIndex, name: str, least: float) -> None:
     ("owner", "method", "error"),
     [
         (ChainClient, "logs", ChainUnavailable("http://node", "no events")),
-        (Database, "check_lease", StoreUnavailable("connection refused")),
+        (DatabaseLock, "acquire", StoreUnavailable("connection refused")),
     ],
     ids=["node", "database"],
 )

@@ -1,4 +1,4 @@
-"""Database owner, process lease, migrations, and a server that stops."""
+"""Database owner, lock, migrations, and a server that stops."""
 
 from __future__ import annotations
 
@@ -149,21 +149,21 @@ async def test_bind__another_owner__refused_with_both(
     assert refusal.value.value != refusal.value.limit
 
 
-async def test_acquire_lease__held_by_another__refused_until_released(
+async def test_acquire__held_by_another__refused_until_released(
     database: Database, migrated: str
 ) -> None:
     other = Database(migrated)
-    await database.acquire_lease()
+    await database.lock.acquire()
     with pytest.raises(DatabaseBusy):
-        await other.acquire_lease()
-    await database.release_lease()
-    await other.acquire_lease()
+        await other.lock.acquire()
+    await database.lock.release()
+    await other.lock.acquire()
     await other.close()
     # Closing lets go as well.
-    await database.acquire_lease()
+    await database.lock.acquire()
 
 
-async def test_acquire_lease__pooler_in_transaction_mode__refused_by_name(migrated: str) -> None:
+async def test_acquire__pooler_in_transaction_mode__refused_by_name(migrated: str) -> None:
     direct = make_url(migrated)
     pooler = TransactionPooler(f"{direct.query['host']}/.s.PGSQL.5432")
     port = await pooler.start()
@@ -171,29 +171,29 @@ async def test_acquire_lease__pooler_in_transaction_mode__refused_by_name(migrat
         direct.set(host="127.0.0.1", port=port, query={}).render_as_string(hide_password=False)
     )
     with pytest.raises(DatabasePooled, match="use the server's direct address"):
-        await pooled.acquire_lease()
+        await pooled.lock.acquire()
     state = await pooled.inspect()
-    assert (state.revision, state.is_pooled) == (HEAD, True)
+    assert (state.revision, type(state.obstacle)) == (HEAD, DatabasePooled)
     await pooled.close()
     await pooler.close()
 
 
 async def test_inspect__direct_connection__not_pooled(database: Database) -> None:
-    assert not (await database.inspect()).is_pooled
+    assert (await database.inspect()).obstacle is None
 
 
-async def test_check_lease__server_restarted__is_acquired_again(
+async def test_acquire__server_restarted__is_acquired_again(
     database: Database, postgres: EmbeddedPostgres, migrated: str
 ) -> None:
-    await database.acquire_lease()
+    await database.lock.acquire()
     postgres.stop()
     with pytest.raises(StoreUnavailable):
-        await database.check_lease()
+        await database.lock.acquire()
     postgres.start()
-    await database.check_lease()
+    await database.lock.acquire()
     other = Database(migrated)
     with pytest.raises(DatabaseBusy):
-        await other.acquire_lease()
+        await other.lock.acquire()
     await other.close()
 
 

@@ -15,7 +15,7 @@ import httpx
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.domain.signing.codec import parse_json
-from rackstream.errors import DatabasePooled, Malformed, PortTaken, RackstreamError
+from rackstream.errors import Malformed, PortTaken, RackstreamError
 from rackstream.service.preflight.findings import Finding, bad, good, noted
 from rackstream.service.web.server import listen
 from rackstream.store.database import HEAD, Database, DatabaseIdentity, DatabaseState, revisions
@@ -64,8 +64,8 @@ def own_server(folder: Path, prefix: str) -> Finding:
 
 
 def database(state: DatabaseState, service: str, *, is_running: bool) -> tuple[Finding, Finding]:
-    """Check the database's tables, and whether another process uses it."""
-    return _tables(state), _lease(state, service, is_running=is_running)
+    """Check the database's tables, and whether this service can become its only writer."""
+    return _tables(state), _lock(state, service, is_running=is_running)
 
 
 @asynccontextmanager
@@ -124,11 +124,14 @@ def _tables(state: DatabaseState) -> Finding:
     )
 
 
-def _lease(state: DatabaseState, service: str, *, is_running: bool) -> Finding:
-    if state.is_pooled:
-        return bad("database", DatabasePooled().message)
-    if not state.is_leased:
+def _lock(state: DatabaseState, service: str, *, is_running: bool) -> Finding:
+    if state.obstacle is not None:
+        return bad("database", state.obstacle.message)
+    if state.holder is None:
         return good("database", "no other process uses it")
     if is_running:
         return noted("database", f"the running {service} uses it")
-    return bad("database", "another process uses it: stop that process or use another database")
+    return bad(
+        "database",
+        f"another process uses it ({state.holder}): stop it or use another database",
+    )

@@ -1,4 +1,4 @@
-"""Runs the migrations on the connection from `rackstream.store.database.migrate`."""
+"""Runs the migrations on the connection from `rackstream.store.database.Database.migrate`."""
 
 from __future__ import annotations
 

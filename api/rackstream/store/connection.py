@@ -1,0 +1,216 @@
+"""Connections to PostgreSQL that cannot hang, and the errors that they raise.
+
+A firewall, a proxy or a failover can make a connection silent: nothing arrives, and nothing closes
+it. Keepalives do not detect this behind a proxy, which answers them itself. Both ends therefore
+have a limit of their own:
+
+- The client gives up when no answer comes and the server is not working on one. A statement that
+  is still running has no deadline, so long migrations and queries finish.
+- The server ends a silent session that holds locks, so that another process can take them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import Any, Final, Self, TypeVar
+
+import psycopg
+from psycopg import errors
+from psycopg.abc import PQGen
+from sqlalchemy.exc import DBAPIError
+from sqlalchemy.exc import TimeoutError as PoolTimeout
+
+from rackstream.errors import DatabaseDenied, DatabaseReadOnly, StoreUnavailable
+
+_T = TypeVar("_T")
+
+LOST: Final = (
+    psycopg.OperationalError,
+    psycopg.InterfaceError,
+    errors.IdleInTransactionSessionTimeout,
+)
+"""Errors that mean a lost connection."""
+
+# PostgreSQL reports a schema that the role may not use as missing.
+_DENIED: Final = (errors.InsufficientPrivilege, errors.InvalidSchemaName)
+
+# Settings are made by a statement, because poolers refuse them as options of the connection. Those
+# that an old server does not have are skipped.
+_CONFIGURE: Final = """
+select set_config(name, value, false)
+from unnest(%s::text[], %s::text[]) wanted(name, value)
+where current_setting(name, true) is not null
+"""
+
+_IS_WORKING: Final = """
+select from pg_stat_activity where pid = %s and wait_event_type is distinct from 'Client'
+"""
+
+# libpq gives no error code for a refused connection.
+_SERVER_IS_FULL: Final = ("too many", "connection slots")
+
+
+@dataclass(frozen=True, slots=True)
+class Timeouts:
+    """Limits of silence.
+
+    Attributes:
+        answer_seconds: The client waits this long for a new connection, and for an answer before it
+            asks whether the server is working on one. libpq waits at least 2 s for a connection.
+        session_seconds: The server ends a session that holds locks and is silent for this long.
+    """
+
+    answer_seconds: float = 5.0
+    session_seconds: float = 20.0
+
+
+class WatchedConnection(psycopg.AsyncConnection):
+    """A connection that raises OperationalError when it has gone silent."""
+
+    timeouts: Timeouts
+    _options: Mapping[str, Any]
+    # The server's process. None until it is known, and for the connection that asks about another.
+    _pid: int | None = None
+    _active_at = 0.0
+    _watch: asyncio.TimerHandle | asyncio.Task[None]
+    _is_cut = False
+
+    @classmethod
+    async def open(
+        cls, options: Mapping[str, Any], timeouts: Timeouts, *, autocommit: bool
+    ) -> Self:
+        """Connect with libpq's `options`, which override the defaults. Raises psycopg.Error."""
+        connection = await cls._open_plain(options, timeouts)
+        session_ms = round(timeouts.session_seconds * 1000)
+        try:
+            # A pooler gives the client an invented process id when it connects.
+            connection._pid = await connection.scalar("select pg_backend_pid()")
+            await connection.configure(
+                # Compiling a query with many index look-ups takes 300 ms; running it takes 3 ms.
+                jit="off",
+                idle_in_transaction_session_timeout=session_ms,
+                tcp_keepalives_idle=10,
+                tcp_keepalives_interval=3,
+                tcp_keepalives_count=3,
+                tcp_user_timeout=session_ms,
+            )
+            await connection.set_autocommit(autocommit)
+        except BaseException:
+            await connection.close()
+            raise
+        return connection
+
+    @classmethod
+    async def _open_plain(cls, options: Mapping[str, Any], timeouts: Timeouts) -> Self:
+        defaults: dict[str, Any] = {
+            "connect_timeout": max(2, round(timeouts.answer_seconds)),
+            "keepalives_idle": 10,
+            "keepalives_interval": 3,
+            "keepalives_count": 3,
+            "fallback_application_name": f"rackstream pid {os.getpid()} on {socket.gethostname()}",
+        }
+        connection = await cls.connect(**{**defaults, **options}, autocommit=True)
+        connection._options, connection.timeouts = options, timeouts
+        return connection
+
+    async def scalar(self, query: str, *values: object) -> Any:
+        """The first column of the first row; None if there is no row."""
+        row = await (await self.execute(query.encode(), values or None)).fetchone()
+        return None if row is None else row[0]
+
+    async def configure(self, **settings: object) -> None:
+        """Change the server's settings for this session."""
+        await self.execute(_CONFIGURE, (list(settings), list(map(str, settings.values()))))
+
+    async def expire_when_idle(self) -> None:
+        """Let the server end this session when it is silent, even outside a transaction."""
+        await self.configure(idle_session_timeout=round(self.timeouts.session_seconds * 1000))
+
+    @property
+    def idle_seconds(self) -> float:
+        """The time since data was last sent or received."""
+        return time.monotonic() - self._active_at
+
+    async def wait(self, gen: PQGen[_T], *args: Any, **kwargs: Any) -> _T:
+        """psycopg calls this for each exchange with the server."""
+        self._active_at = time.monotonic()
+        # A timer is much cheaper than a task, and nearly every answer comes before it fires.
+        self._watch = asyncio.get_running_loop().call_later(
+            self.timeouts.answer_seconds, self._start_watching
+        )
+        try:
+            return await super().wait(self._noting_activity(gen), *args, **kwargs)
+        except psycopg.OperationalError as error:
+            if self._is_cut:
+                raise psycopg.OperationalError(
+                    f"no answer for {self.timeouts.answer_seconds:g} s"
+                ) from error
+            raise
+        finally:
+            self._watch.cancel()
+
+    def _noting_activity(self, exchange: PQGen[_T]) -> PQGen[_T]:
+        try:
+            wanted = next(exchange)
+            while True:
+                if ready := (yield wanted):
+                    self._active_at = time.monotonic()
+                wanted = exchange.send(ready)
+        except StopIteration as end:
+            result: _T = end.value
+            return result
+
+    def _start_watching(self) -> None:
+        self._watch = asyncio.create_task(self._cut_when_silent())
+
+    async def _cut_when_silent(self) -> None:
+        limit = self.timeouts.answer_seconds
+        while True:
+            is_stalled = self.idle_seconds >= limit and not await self._is_working()
+            # Data may have arrived while the server was being asked.
+            if is_stalled and self.idle_seconds >= limit:
+                break
+            await asyncio.sleep(limit)
+        self._is_cut = True
+        # Unlike closing the socket, this wakes the task that waits for it.
+        with suppress(OSError, psycopg.Error), socket.socket(fileno=os.dup(self.fileno())) as own:
+            own.shutdown(socket.SHUT_RDWR)
+
+    async def _is_working(self) -> bool:
+        """Ask on a second connection whether the server is executing this one's statement."""
+        if self._pid is None:
+            return False
+        try:
+            second = await self._open_plain(self._options, self.timeouts)
+            try:
+                return (await second.execute(_IS_WORKING, (self._pid,))).rowcount > 0
+            finally:
+                await second.close()
+        except psycopg.Error as error:
+            return any(words in str(error) for words in _SERVER_IS_FULL)
+
+
+@contextmanager
+def translated_errors() -> Iterator[None]:
+    """Raise StoreUnavailable for a lost connection, DatabaseReadOnly and DatabaseDenied. Other
+    errors are bugs and are not caught.
+    """
+    try:
+        yield
+    except (DBAPIError, PoolTimeout, psycopg.Error) as error:
+        cause = error.orig if isinstance(error, DBAPIError) else error
+        reason = str(cause).strip().partition("\n")[0] or type(cause).__name__
+        if isinstance(cause, errors.ReadOnlySqlTransaction):
+            raise DatabaseReadOnly from error
+        if isinstance(cause, _DENIED):
+            raise DatabaseDenied(reason) from error
+        is_invalidated = isinstance(error, DBAPIError) and error.connection_invalidated
+        if is_invalidated or isinstance(cause, (*LOST, PoolTimeout)):
+            raise StoreUnavailable(reason) from error
+        raise

@@ -1,0 +1,252 @@
+"""The lock that lets one process at a time write to a database.
+
+It is an advisory lock of a session that does nothing else. The process sends a heartbeat on that
+session, and the server ends the session when the heartbeats stop.
+
+A process that has lost the lock may not know it yet. The server therefore enforces these steps,
+which depend on no clock:
+
+1. The holder's session also holds a token: a lock with a key that only this process knows.
+2. A writer takes a shared lock, and then checks that its process's token is held (`admit`).
+3. A new holder ends all sessions that have the shared lock, and waits until they are gone.
+
+A write of the old holder is thus either finished before the new holder starts, or rejected.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+import psycopg
+import structlog
+
+from rackstream.errors import DatabaseBusy, DatabasePooled, DatabaseReadOnly, StoreUnavailable
+from rackstream.store.connection import LOST, Timeouts, WatchedConnection, translated_errors
+
+_log = structlog.get_logger(__name__)
+
+# Every release uses this key, so that an old and a new release exclude each other.
+_KEY: Final = 0x7261636B
+_WRITERS: Final = (0, 3)
+_TOKEN_CLASS: Final = 1
+
+_HEARTBEATS_PER_TIMEOUT: Final = 20
+
+# A holder that has missed this many heartbeats may be gone. The server also needs a moment to
+# notice a killed process, so a newcomer tries at least this often.
+_MISSED_HEARTBEATS: Final = 3
+
+# Other clients of a busy pooler can hide in one check that it shares sessions.
+_SESSION_CHECKS: Final = 3
+
+_LOCKS: Final = """
+pg_locks where locktype = 'advisory' and granted
+    and database = (select oid from pg_database where datname = current_database())
+    and classid = %s and objid = %s
+"""
+
+# The address and the time are null for another role's session.
+_HOLDER: Final = f"""
+select pid, application_name, host(client_addr), extract(epoch from now() - state_change)::float
+from pg_stat_activity where pid in (select pid from {_LOCKS})
+"""  # noqa: S608
+
+_END_SESSIONS: Final = f"select pg_terminate_backend(pid) from {_LOCKS} and mode = %s"  # noqa: S608
+
+
+@dataclass(frozen=True, slots=True)
+class LockHolder:
+    """The session that holds the lock. The server hides some facts about other roles' sessions."""
+
+    pid: int
+    application: str | None
+    address: str | None
+    silent_seconds: float | None
+
+    def __str__(self) -> str:
+        facts = [
+            self.application,
+            self.address and f"connected from {self.address}",
+            f"PostgreSQL process {self.pid}",
+            self.silent_seconds is not None and f"last active {self.silent_seconds:.0f} s ago",
+        ]
+        return ", ".join(fact for fact in facts if fact)
+
+
+class DatabaseLock:
+    """A process's exclusive right to write to a database. While `keep` runs, `failure` says why the
+    lock is not held; None if it is.
+    """
+
+    def __init__(
+        self, connect: Callable[[], Awaitable[WatchedConnection]], timeouts: Timeouts
+    ) -> None:
+        """`connect` returns connections in autocommit mode."""
+        self._connect = connect
+        self._session_seconds = timeouts.session_seconds
+        self._heartbeat_seconds = timeouts.session_seconds / _HEARTBEATS_PER_TIMEOUT
+        self._token = secrets.randbits(31)
+        self._turn = asyncio.Lock()
+        self._connection: WatchedConnection | None = None
+        # Runs while the lock is held, so that a long start or migration does not lose it.
+        self._heartbeat: asyncio.Task[None] | None = None
+        self._is_required = False
+        self._holder: LockHolder | None = None
+        self.failure: StoreUnavailable | None = None
+
+    async def acquire(self) -> None:
+        """Try once to take the lock, or confirm that it is still held.
+
+        Raises:
+            DatabaseBusy: Another process holds it.
+            DatabasePooled: A connection pooler prevents locks.
+            StoreUnavailable: The server cannot be reached, or is read-only.
+        """
+        async with self._turn:
+            with translated_errors():
+                if self._connection is not None:
+                    with suppress(*LOST):
+                        return await self._acquire_on(self._connection)
+                return await self._acquire_on(await self._open())
+
+    async def hold(self) -> None:
+        """Like `acquire`, but wait for the server to end the session of a silent holder."""
+        started = time.monotonic()
+        grace = _MISSED_HEARTBEATS * self._heartbeat_seconds
+        is_logged = False
+        while True:
+            try:
+                return await self.acquire()
+            except DatabaseBusy as busy:
+                waited = time.monotonic() - started
+                silence = self._holder.silent_seconds if self._holder else None
+                is_alive = silence is not None and silence < grace
+                if waited > grace + (0 if is_alive else self._session_seconds):
+                    raise
+                if not is_logged:
+                    _log.info("waiting for the database", reason=busy.message)
+                    is_logged = True
+            await asyncio.sleep(self._heartbeat_seconds)
+
+    async def keep(self) -> None:
+        """Keep the lock until cancelled. Raises DatabaseBusy if another process has taken it."""
+        while True:
+            try:
+                await self.hold()
+            except StoreUnavailable as error:
+                if self.failure is None:
+                    _log.warning("database unreachable", reason=error.message)
+                self.failure = error
+            else:
+                self.failure = None
+            await asyncio.sleep(self._heartbeat_seconds)
+
+    async def admit(self, writer: WatchedConnection) -> None:
+        """Allow writes until the transaction ends; in autocommit mode, until the session ends.
+
+        Raises StoreUnavailable if this process has held the lock and no longer does.
+        """
+        if not self._is_required:
+            return
+        share = "pg_advisory_lock_shared" if writer.autocommit else "pg_advisory_xact_lock_shared"
+        if await writer.scalar(
+            f"select pg_try_advisory_xact_lock_shared(%s, %s) from {share}(%s, %s)",  # noqa: S608
+            _TOKEN_CLASS,
+            self._token,
+            *_WRITERS,
+        ):
+            raise StoreUnavailable("this process has lost its lock")
+
+    async def release(self) -> None:
+        """Let another process use the database."""
+        async with self._turn:
+            if self._connection is not None and self._heartbeat is not None:
+                # Unlock first, because the server may notice a closed connection only later.
+                with suppress(psycopg.Error):
+                    await self._connection.execute("select pg_advisory_unlock_all()")
+            await self._close()
+
+    async def _open(self) -> WatchedConnection:
+        if not self._is_required and await is_pooled(self._connect):
+            raise DatabasePooled
+        self._connection = connection = await self._connect()
+        try:
+            await connection.expire_when_idle()
+            # The server may not have noticed that this process lost its previous connection.
+            await connection.scalar(_END_SESSIONS, _TOKEN_CLASS, self._token, "ExclusiveLock")
+        except BaseException:
+            await self._close()
+            raise
+        return connection
+
+    async def _acquire_on(self, connection: WatchedConnection) -> None:
+        try:
+            # A replica grants advisory locks too, but they exclude nobody on the primary.
+            if await is_read_only(connection):
+                raise DatabaseReadOnly
+            if self._heartbeat is not None:
+                return
+            if await connection.scalar("select pg_try_advisory_lock(%s)", _KEY):
+                await self._take_over(connection)
+                return
+            self._holder = await find_holder(connection)
+        except BaseException:
+            await self._close()
+            raise
+        raise DatabaseBusy(connection.info.dbname, str(self._holder or "it is ending"))
+
+    async def _take_over(self, connection: WatchedConnection) -> None:
+        self._is_required = True
+        # Sessions of another role cannot be ended. They end with their process, or time out.
+        with suppress(psycopg.errors.InsufficientPrivilege):
+            await connection.scalar(_END_SESSIONS, *_WRITERS, "ShareLock")
+        await connection.scalar("select pg_advisory_xact_lock(%s, %s)", *_WRITERS)
+        await connection.scalar("select pg_advisory_lock(%s, %s)", _TOKEN_CLASS, self._token)
+        self._heartbeat = asyncio.create_task(self._send_heartbeats(connection))
+
+    async def _send_heartbeats(self, connection: WatchedConnection) -> None:
+        # The next call of `acquire` finds a broken connection and replaces it.
+        with suppress(psycopg.Error):
+            while True:
+                await asyncio.sleep(self._heartbeat_seconds)
+                await connection.execute("select 1")
+
+    async def _close(self) -> None:
+        connection, self._connection = self._connection, None
+        heartbeat, self._heartbeat = self._heartbeat, None
+        try:
+            if heartbeat is not None:
+                heartbeat.cancel()
+                await asyncio.wait([heartbeat])
+        finally:
+            if connection is not None:
+                await connection.close()
+
+
+async def find_holder(connection: WatchedConnection) -> LockHolder | None:
+    """The session that holds the lock; None if it is free."""
+    row = await (await connection.execute(_HOLDER, (0, _KEY))).fetchone()
+    return None if row is None else LockHolder(*row)
+
+
+async def is_read_only(connection: WatchedConnection) -> bool:
+    """Whether the server is a replica, or is configured to reject writes."""
+    return bool(await connection.scalar("select current_setting('transaction_read_only')::bool"))
+
+
+async def is_pooled(connect: Callable[[], Awaitable[WatchedConnection]]) -> bool:
+    """Whether a pooler gives every transaction another session of the server: two open connections
+    then share a session, or one connection changes it.
+    """
+    async with await connect() as first, await connect() as second:
+        for _ in range(_SESSION_CHECKS):
+            pids = [await each.scalar("select pg_backend_pid()") for each in (first, second, first)]
+            if pids[0] == pids[1] or pids[0] != pids[2]:
+                return True
+    return False

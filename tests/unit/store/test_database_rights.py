@@ -1,0 +1,93 @@
+"""Read-only servers, and roles without rights."""
+
+from __future__ import annotations
+
+import secrets
+from contextlib import asynccontextmanager
+
+import psycopg
+import pytest
+from sqlalchemy import make_url
+
+from rackstream.errors import DatabaseDenied, DatabaseReadOnly
+from rackstream.service.preflight import host
+from rackstream.service.preflight.findings import bad
+from rackstream.store.database import Database
+
+
+def administer(url, statement):
+    with psycopg.connect(url.replace("+psycopg", ""), autocommit=True) as connection:
+        connection.execute(statement)
+
+
+@asynccontextmanager
+async def connected(url):
+    database = Database(url)
+    try:
+        yield database
+    finally:
+        await database.close()
+
+
+def new_role(url, grants):
+    """The database's address for a new role with these rights."""
+    role = f"r{secrets.token_hex(6)}"
+    administer(url, f"create role {role} login; revoke all on schema public from public")
+    for grant in grants:
+        administer(url, f"grant {grant} to {role}")
+    return make_url(url).set(username=role).render_as_string(hide_password=False)
+
+
+async def test_open__read_only_server__check_fails_and_start_waits_for_the_primary(url):
+    alter = f"alter database {make_url(url).database}"
+    administer(url, f"{alter} set default_transaction_read_only = on")
+    async with connected(url) as database:
+        findings = host.database(await database.inspect(), "reporter", is_running=False)
+        assert bad("database", DatabaseReadOnly().message) in findings
+        with pytest.raises(DatabaseReadOnly):
+            await database.open()
+        with pytest.raises(DatabaseReadOnly):
+            await database.migrate()
+        administer(f"{url}&options=-cdefault_transaction_read_only%3Doff", f"{alter} reset all")
+        await database.open()
+
+
+USE = "usage on schema public"
+READ = "select on all tables in schema public"
+WRITE = "select, insert, update, delete on all tables in schema public"
+
+
+@pytest.mark.parametrize(
+    ("revision", "grants", "reason"),
+    [
+        (None, [], "may not create tables"),
+        (None, [USE], "may not create tables"),
+        ("head", [USE, READ], "may not read and write table"),
+        ("0015", ["all on schema public", WRITE], "must own table"),
+    ],
+)
+async def test_open__role_lacks_rights__check_and_start_name_them(url, revision, grants, reason):
+    async with connected(url) as owner:
+        if revision is not None:
+            await owner.migrate()
+        if revision == "0015":
+            administer(url, "update alembic_version set version_num = '0015'")
+    async with connected(new_role(url, grants)) as database:
+        assert reason in (await database.inspect()).obstacle.message
+        with pytest.raises(DatabaseDenied, match=reason):
+            await database.open()
+
+
+@pytest.mark.parametrize("grants", [[], [USE]])
+async def test_migrate__role_lacks_rights__denied(url, grants):
+    async with connected(new_role(url, grants)) as database:
+        with pytest.raises(DatabaseDenied):
+            await database.migrate()
+
+
+async def test_open__role_with_grants_on_current_tables__need_not_own_them(url):
+    async with connected(url) as owner:
+        await owner.migrate()
+    async with connected(new_role(url, [USE, WRITE])) as database:
+        await database.open()
+        assert (await database.inspect()).obstacle is None

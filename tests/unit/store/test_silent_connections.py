@@ -1,0 +1,153 @@
+"""A silent connection blocks neither a service nor its replacement, and they never both write."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import AsyncExitStack
+
+import pytest
+from sqlalchemy import text
+
+from rackstream.errors import DatabaseBusy, StoreUnavailable
+from rackstream.store import database as database_module
+from rackstream.store.connection import Timeouts
+from rackstream.store.database import Database
+from tests.support.relay import Relay
+
+# Each test shortens only the limit that it is about, so that a slow machine cannot trip the other.
+QUICK_CLIENT = Timeouts(answer_seconds=0.5, session_seconds=600)
+QUICK_SERVER = Timeouts(answer_seconds=60, session_seconds=1.5)
+
+INSERT = "insert into names values (%(name)s)"
+
+
+@pytest.fixture
+async def connect(url):
+    """Opens databases that are closed after the test. They share a table of unique names."""
+    async with AsyncExitStack() as stack:
+
+        def connect(address=url, timeouts=None):
+            database = Database(address, timeouts)
+            stack.push_async_callback(database.close)
+            return database
+
+        await write(connect(), "create table names (name text primary key)")
+        yield connect
+
+
+@pytest.fixture
+async def relay(url, connect):
+    """Closes before the databases do, so that they need not wait for silent connections."""
+    async with Relay(url) as relay:
+        yield relay
+
+
+async def write(database, statement):
+    async with database.writing() as connection:
+        await connection.execute(text(statement))
+
+
+async def names(database):
+    async with database.settled() as connection:
+        return set(await connection.scalars(text("select name from names")))
+
+
+async def end_lock_session(database):
+    await write(
+        database,
+        "select pg_terminate_backend(pid, 60000) from pg_locks where objid = x'7261636B'::int"
+        " and database = (select oid from pg_database where datname = current_database())",
+    )
+
+
+async def test_ping__silent_server__unavailable(connect, relay):
+    database = connect(relay.url, QUICK_CLIENT)
+    await write(database, "select 1")
+    relay.silence(new_connections=True)
+    with pytest.raises(StoreUnavailable, match=r"no answer for 0\.5 s"):
+        await database.ping()
+
+
+@pytest.mark.parametrize("new_connections", [False, True])
+async def test_writing__goes_silent__unavailable(connect, relay, new_connections):
+    with pytest.raises(StoreUnavailable, match="no answer"):
+        async with connect(relay.url, QUICK_CLIENT).writing() as connection:
+            relay.silence(new_connections=new_connections)
+            await connection.execute(text("select 1"))
+
+
+async def test_reading__query_outlasts_the_deadline__finishes(connect):
+    async with connect(timeouts=QUICK_CLIENT).reading() as connection:
+        assert await connection.scalar(text("select 7 from pg_sleep(1.2)")) == 7
+
+
+async def test_open__migration_outlasts_every_limit__keeps_the_lock(connect, url, monkeypatch):
+    async def slow_upgrade(connection):
+        await connection.execute(text("select pg_sleep(2.5)"))
+
+    monkeypatch.setattr(database_module, "_upgrade", slow_upgrade)
+    database = connect(f"{url}&options=-cstatement_timeout%3D2000", Timeouts(1, 2))
+    await database.open()
+    await write(database, "insert into names values ('a')")
+
+
+async def test_hold__holder_is_silent__replacement_takes_over_all_its_locks(connect, relay):
+    old, new = connect(relay.url, QUICK_SERVER), connect()
+    await old.lock.hold()
+    await old.commit(INSERT, {"name": "committed"})
+    is_silent = asyncio.Event()
+
+    async def unfinished():
+        async with old.writing() as connection:
+            await connection.execute(text("insert into names values ('contested')"))
+            relay.silence(new_connections=True)
+            is_silent.set()
+
+    writing = asyncio.create_task(unfinished())
+    await is_silent.wait()
+    await new.lock.hold()
+    await new.commit(INSERT, {"name": "contested"})
+    assert await names(new) == {"committed", "contested"}
+
+    await relay.__aexit__()
+    with pytest.raises(StoreUnavailable):
+        await writing
+
+
+async def test_hold__holder_is_alive__refused_with_its_name(connect, relay):
+    await connect(relay.url).lock.hold()
+    with pytest.raises(DatabaseBusy, match=rf"rackstream pid {os.getpid()} on .*process \d+, last"):
+        await connect(timeouts=QUICK_SERVER).lock.hold()
+
+
+async def test_acquire__own_session_is_silent__replaces_it(connect, relay):
+    database = connect(relay.url, Timeouts(answer_seconds=0.5, session_seconds=20))
+    await database.lock.hold()
+    relay.silence(new_connections=False)
+    await database.lock.hold()
+    await write(database, "insert into names values ('a')")
+    with pytest.raises(DatabaseBusy):
+        await connect().lock.acquire()
+
+
+async def test_writing__lock_was_lost_unnoticed__nothing_is_written(connect):
+    old, new = connect(), connect()
+    await old.lock.hold()
+    await old.commit(INSERT, {"name": "before"})
+    with pytest.raises(StoreUnavailable):
+        async with old.writing() as connection:
+            await connection.execute(text("insert into names values ('during')"))
+            await end_lock_session(new)
+            await new.lock.hold()
+    with pytest.raises(StoreUnavailable, match="lost its lock"):
+        await write(old, "insert into names values ('after')")
+    with pytest.raises(StoreUnavailable, match="lost its lock"):
+        await old.commit(INSERT, {"name": "after"})
+    assert await names(new) == {"before"}
+
+
+async def test_settled__commit_connection_is_silent__waits_only_for_its_timeout(connect, relay):
+    await connect(relay.url, QUICK_SERVER).commit(INSERT, {"name": "a"})
+    relay.silence(new_connections=False)
+    assert await names(connect()) == {"a"}
