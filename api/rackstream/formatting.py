@@ -108,3 +108,8 @@ def duration(seconds: int) -> str:
 def counted(number: int, noun: str) -> str:
     """A number with its noun: "1 day", "2 days"."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def is_formula(text: str) -> bool:
+    """Whether a spreadsheet would evaluate this cell of a CSV file."""
+    return text.lstrip().startswith(("=", "+", "-", "@", "\uff1d", "\uff0b", "\uff0d", "\uff20"))

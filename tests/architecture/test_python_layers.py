@@ -11,7 +11,10 @@ from tests.architecture.tree import ROOT, SERVICES, files, python_imports, pytho
 
 PACKAGE = ROOT / "api" / "rackstream"
 
-BASE = {"types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies"}
+BASE = {
+    "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
+    "config_files",
+}  # fmt: skip
 """Open to every room."""
 
 DOMAIN = {
@@ -34,6 +37,7 @@ MAY_IMPORT = {
     "version": set(),
     "concurrency": set(),
     "proxies": set(),
+    "config_files": {"errors"},
     "logs": {"errors"},
     "formatting": {"domain/amounts"},
     "domain/amounts": set(),

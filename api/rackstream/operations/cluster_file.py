@@ -24,24 +24,25 @@ The contract checks the ranges; its errors name the field, the value and the lim
 
 from __future__ import annotations
 
-import hashlib
-import json
-import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from rackstream.chain.views import word_of
+from rackstream.config_files import check_keys, read_json, read_table, sha256_of
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address, parse_digest, parse_uint
 from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
-from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Malformed
+from rackstream.formatting import is_formula
 from rackstream.operations.raising import offering_terms
 from rackstream.operations.raising.offering_terms import OfferingPlan
 from rackstream.types import Address, Digest
+
+MAX_WALLET_SYMBOL_CHARS = 11
 
 TEXT_FIELDS = ("gpuModel", "region")
 ROOT_FIELDS = ("gpuSetRoot", "documentsRoot")
@@ -86,13 +87,26 @@ class ClusterFile:
     gpus: GpuSet | None
     offering: OfferingPlan | None = None
 
+    def warnings(self) -> Iterator[str]:
+        """Problems of name and symbol, which cannot be changed after the registration."""
+        if len(self.symbol) > MAX_WALLET_SYMBOL_CHARS:
+            yield (
+                f"the symbol {self.symbol!r} has {len(self.symbol)} characters: MetaMask does not"
+                f" add a token with more than {MAX_WALLET_SYMBOL_CHARS}"
+            )
+        for field, text in (("name", self.name), ("symbol", self.symbol)):
+            if is_formula(text):
+                yield f"spreadsheets take the {field} {text!r} for a formula"
+            if text != text.strip() or not text.isprintable():
+                yield f"the {field} {text!r} has invisible characters"
+
 
 def read(path: Path | None, changes: Sequence[str] = ()) -> ClusterFile:
     """Read a cluster's file and apply `FIELD=VALUE` changes to it, at the top level or in `spec`.
 
     Raises InvalidInput with the field, or with the file that cannot be read.
     """
-    document = _load(path) if path is not None else {}
+    document = read_table(path) if path is not None else {}
     spec = document.setdefault("spec", {})
     if not isinstance(spec, dict):
         raise Malformed("spec", spec, "a table of fields")
@@ -101,10 +115,7 @@ def read(path: Path | None, changes: Sequence[str] = ()) -> ClusterFile:
         if not equals:
             raise Malformed("change", change, "FIELD=VALUE")
         (spec if name in SPEC_FIELDS else document)[name] = value
-    for unknown in (document.keys() - _TOP_FIELDS) | (spec.keys() - set(SPEC_FIELDS)):
-        raise Malformed(
-            "field", unknown, f"one of {', '.join(sorted({*_TOP_FIELDS, *SPEC_FIELDS}))}"
-        )
+    _check_keys(document)
     folder = path.parent if path is not None else Path.cwd()
     gpus = _gpus(document, folder)
     authorised_shares = parse_amount(document.get("authorisedShares"), "authorisedShares")
@@ -138,22 +149,20 @@ def parse_spec_field(field: str, value: object) -> bytes | int:
 
 def documents_root(paths: Sequence[Path]) -> Digest:
     """Merkle root over keccak256(keccak256(SHA-256 digest)) of each document; zero if none."""
-    return MerkleTree(hash_leaf(hashlib.sha256(_bytes(path)).digest()) for path in paths).root
+    return MerkleTree(hash_leaf(sha256_of(path)) for path in paths).root
 
 
-def _load(path: Path) -> dict[str, Any]:
-    content = _bytes(path)
-    try:
-        # Editors on Windows write a byte order mark, or UTF-16.
-        text = content.decode(json.detect_encoding(content))
-        is_toml = path.suffix.lower() == ".toml"
-        document = tomllib.loads(text) if is_toml else json.loads(text)
-    except ValueError as error:
-        expected = f"valid JSON, or TOML if its name ends in .toml ({error})"
-        raise Malformed("file", str(path), expected) from None
-    if not isinstance(document, dict):
-        raise Malformed(str(path), document, "an object")
-    return document
+def _check_keys(document: Mapping[str, Any]) -> None:
+    # In TOML, a line belongs to the last [section] above it.
+    for section in ("spec", "offering"):
+        table = document.get(section)
+        for key in sorted(_TOP_FIELDS & table.keys()) if isinstance(table, dict) else ():
+            raise InvalidInput(f"{key} is in [{section}]: move it above all sections", value=key)
+    for key in sorted(document.keys() & SPEC_FIELDS):
+        raise InvalidInput(f"{key} belongs in [spec]: move it there", value=key)
+    # `--set` puts a misspelt field of `spec` at the top level.
+    check_keys(document, {*_TOP_FIELDS, *SPEC_FIELDS}, "the cluster's file")
+    check_keys(document["spec"], SPEC_FIELDS, "[spec]")
 
 
 def _spec(document: Mapping[str, Any], gpus: GpuSet | None, folder: Path) -> dict[str, bytes | int]:
@@ -168,8 +177,11 @@ def _spec(document: Mapping[str, Any], gpus: GpuSet | None, folder: Path) -> dic
             )
         given["gpuSetRoot"] = "0x" + gpus.root.hex()
         given.setdefault("gpuCount", len(gpus))
-    if "documents" in document:
-        root = documents_root([folder / name for name in document["documents"]])
+    names = document.get("documents")
+    if names is not None:
+        if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+            raise Malformed("documents", names, 'a list of file names, such as ["title.pdf"]')
+        root = documents_root([folder / name for name in names])
         given["documentsRoot"] = "0x" + root.hex()
     given.setdefault("documentsRoot", "0x" + bytes(32).hex())
     spec: dict[str, bytes | int] = {}
@@ -181,12 +193,11 @@ def _spec(document: Mapping[str, Any], gpus: GpuSet | None, folder: Path) -> dic
 
 
 def _gpus(document: Mapping[str, Any], folder: Path) -> GpuSet | None:
-    name = document.get("gpuManifest")
-    if name is None:
+    if document.get("gpuManifest") is None:
         return None
-    path = folder / str(name)
+    path = folder / _text(document, "gpuManifest")
     try:
-        return GpuSet.from_manifest(_bytes(path))
+        return GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
     except InvalidInput as error:
         raise Malformed("gpuManifest", str(path), f"a manifest: {error}") from error
 
@@ -205,10 +216,3 @@ def _text(document: Mapping[str, Any], field: str) -> str:
     if not isinstance(value, str) or not value.strip():
         raise Malformed(field, value, "a text")
     return value
-
-
-def _bytes(path: Path) -> bytes:
-    try:
-        return path.read_bytes()
-    except OSError as error:
-        raise Malformed("file", str(path), f"readable ({error.strerror})") from None

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 import httpx
 
-from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.config_files import read_json
+from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
 from rackstream.errors import (
     Incoherent,
     InvalidInput,
-    Malformed,
     PeerUnavailable,
     host_of,
     reason_of,
@@ -65,10 +65,7 @@ def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
 
 def read(path: Path, cluster_id: int) -> GpuSet:
     """A cluster's manifest from a file. Raises InvalidInput, also if it is another cluster's."""
-    try:
-        gpus = GpuSet.from_manifest(path.read_bytes())
-    except OSError as error:
-        raise Malformed("manifest", str(path), f"a readable file ({error.strerror})") from None
+    gpus = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
     if gpus.cluster_id != cluster_id:
         raise Incoherent(
             f"{path} is the manifest of cluster {gpus.cluster_id}, not {cluster_id}",

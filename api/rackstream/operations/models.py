@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.config_files import check_keys
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
@@ -59,9 +60,7 @@ def sign_statement(
     """
     if not isinstance(content, Mapping):
         raise Malformed("statement", content, "an object")
-    unknown = content.keys() - _STATED
-    if unknown:
-        raise Malformed("statement", sorted(unknown)[0], f"one of the fields {sorted(_STATED)}")
+    check_keys(content, _STATED, "the statement")
     address = Address(str(owner.address))
     weights = Digest(bytes(system.models.model(model_id_of(address, name)).weightsHash))
     statement = ModelStatement.from_json(

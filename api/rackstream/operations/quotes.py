@@ -13,10 +13,12 @@ from ape.api import AccountAPI
 from eth_account.messages import encode_typed_data
 
 from rackstream.chain import roles
+from rackstream.config_files import read_json
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
 from rackstream.domain.payments.work import NO_MODEL
 from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.errors import Malformed
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import Address, Signature
@@ -80,20 +82,20 @@ def put(fleet: Path, signed: SignedQuote, server: Server | None) -> None:
     """Write a quote, and optionally a server, to the fleet file.
 
     They replace the cluster's quote for the same model and its server with the same URL. The server
-    keeps its GPUs unless others are named.
+    keeps its API key, and its GPUs unless others are named.
     """
     content = _content(fleet)
     place = (signed.quote.cluster_id, signed.quote.model)
     content["quotes"] = [
-        one for one in content["quotes"] if (one["clusterId"], one["model"]) != place
+        one for one in content["quotes"] if (one.get("clusterId"), one.get("model")) != place
     ] + [signed.to_json()]
     if server is not None:
         others, entry = [], server.to_json()
         for one in content["upstreams"]:
-            if (one["clusterId"], one["url"]) != (server.cluster_id, server.url):
+            if (one.get("clusterId"), one.get("url")) != (server.cluster_id, server.url):
                 others.append(one)
-            elif "gpus" in one:
-                entry.setdefault("gpus", one["gpus"])
+            else:
+                entry = {key: one[key] for key in ("gpus", "apiKeyFile") if key in one} | entry
         content["upstreams"] = [*others, entry]
     _write(fleet, content)
 
@@ -102,7 +104,7 @@ def put_statement(fleet: Path, signed: SignedModelStatement) -> None:
     """Write a model owner's statement to the fleet file, in place of the earlier one."""
     content = _content(fleet)
     content["statements"] = [
-        one for one in content.get("statements", []) if one["name"] != signed.statement.name
+        one for one in content.get("statements", []) if one.get("name") != signed.statement.name
     ] + [signed.to_json()]
     _write(fleet, content)
 
@@ -110,7 +112,15 @@ def put_statement(fleet: Path, signed: SignedModelStatement) -> None:
 def _content(fleet: Path) -> dict[str, list[dict[str, Any]]]:
     if not fleet.exists():
         return {"quotes": [], "upstreams": []}
-    content: dict[str, list[dict[str, Any]]] = json.loads(fleet.read_bytes())
+    content = read_json(fleet)
+    if not isinstance(content, dict):
+        raise Malformed("file", str(fleet), "a JSON object")
+    for name in ("quotes", "upstreams"):
+        content.setdefault(name, [])
+    for name in ("quotes", "upstreams", "statements"):
+        entries = content.get(name, [])
+        if not isinstance(entries, list) or not all(isinstance(one, dict) for one in entries):
+            raise Malformed(f"{name} in {fleet}", entries, "a list of objects")
     return content
 
 

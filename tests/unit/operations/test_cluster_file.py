@@ -144,7 +144,7 @@ def test_read__documents__give_the_root_of_their_digests(path: Path, tmp_path: P
         ("authorisedShares=2,75", "authorisedShares is '2,75', expected 2.75 or 275"),
         ("name= ", "name is ' ', expected a text"),
         ("issuer=0x12", "issuer is '0x12', expected an address"),
-        ("gpuCuont=8", "field is 'gpuCuont'"),
+        ("gpuCuont=8", "'gpuCuont' in the cluster's file: did you mean 'gpuCount'?"),
         ("gpuCount", "change is 'gpuCount', expected FIELD=VALUE"),
         ("gpuManifest=none.json", "No such file"),
     ],
@@ -167,7 +167,7 @@ def test_read__missing_field__is_named(path: Path) -> None:
 def test_read__no_toml__is_refused(path: Path, text: str) -> None:
     path.write_text(text)
 
-    with pytest.raises(Malformed, match="valid JSON, or TOML"):
+    with pytest.raises(Malformed, match="valid TOML"):
         cluster_file.read(path)
 
 
@@ -176,3 +176,56 @@ def test_read__bad_manifest__is_named(path: Path, tmp_path: Path) -> None:
 
     with pytest.raises(Malformed, match="uuid"):
         cluster_file.read(path, ["gpuManifest=gpus.json"])
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('documents = "title.pdf"' + TOML, "documents is 'title.pdf', expected a list of file"),
+        ("documents = [1]" + TOML, "expected a list of file names"),
+        ('documents = ["a\\u0000"]' + TOML, "expected readable"),
+        ("gpuManifest = []" + TOML, "gpuManifest is [], expected a text"),
+        (TOML + "documents = []", "documents is in [spec]: move it above all sections"),
+        ("pueBps = 1" + TOML, "pueBps belongs in [spec]"),
+        (TOML + "pue_bps = 1", "unknown key 'pue_bps' in [spec]: did you mean 'pueBps'?"),
+        ("a = " + "[" * 2_000 + "]" * 2_000, "at most 32 levels"),
+        ('{"spec": {"pueBps": 13000, "pueBps": 15000}}', "key 'pueBps' occurs 2 times"),
+    ],
+    ids=range(9),
+)
+def test_read__wrong_structure__names_the_cause(path: Path, text: str, message: str) -> None:
+    path.write_text(text)
+
+    with pytest.raises(InvalidInput) as caught:
+        cluster_file.read(path)
+
+    assert message in str(caught.value)
+
+
+def test_read__documents_null__is_no_documents(path: Path, tmp_path: Path) -> None:
+    other = tmp_path / "cluster.json"
+    other.write_text(json.dumps(tomllib.loads(TOML) | {"documents": None}))
+
+    assert cluster_file.read(other) == cluster_file.read(path)
+
+
+@pytest.mark.parametrize(
+    ("change", "warnings"),
+    [
+        ("symbol=ELEVENCHARS", []),
+        (
+            "symbol=TWELVE_CHARS",
+            [
+                "the symbol 'TWELVE_CHARS' has 12 characters: MetaMask does not add a token with"
+                " more than 11"
+            ],
+        ),
+        ("symbol==1+1", ["spreadsheets take the symbol '=1+1' for a formula"]),
+        ("name=@Home", ["spreadsheets take the name '@Home' for a formula"]),
+        ("symbol=RACK ", ["the symbol 'RACK ' has invisible characters"]),
+    ],
+)
+def test_warnings__name_or_symbol__names_the_problem(
+    path: Path, change: str, warnings: list[str]
+) -> None:
+    assert list(cluster_file.read(path, [change]).warnings()) == warnings

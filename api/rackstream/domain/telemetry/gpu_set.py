@@ -40,6 +40,8 @@ from rackstream.types import (
     GpuId,
 )
 
+MAX_MANIFEST_BYTES = 500 * MAX_GPUS
+
 _UUID_MAX_CHARS = 256
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from rackstream.config_files import read_text
 from rackstream.operations.command_line import (
     EPOCH_HELP,
     Wallet,
@@ -90,7 +91,7 @@ def cli(
     system = record.system()
     sender = signer(account)
     if evidence is not None:
-        fault = reporters.prove(system, evidence.read_bytes(), sender)
+        fault = reporters.prove(system, read_text(evidence).encode(), sender)
         click.echo(
             f"{fault.operator} lost its bond of {exact_dollars(fault.forfeited_usd6)}; reward for"
             f" {sender.address}: {exact_dollars(fault.reward_usd6)} (`challenge --pay` pays it)"

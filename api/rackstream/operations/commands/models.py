@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from rackstream.config_files import read_json
 from rackstream.operations.command_line import (
     Reference,
     Wallet,
@@ -60,7 +61,6 @@ def cli(
     under quotes that name it: `rackstream run quote --model-owner`.
     """
     from rackstream.domain.payments.work import model_id_of
-    from rackstream.domain.signing.codec import parse_json
     from rackstream.formatting import exact_dollars, utc
     from rackstream.operations import models, quotes
     from rackstream.types import Address
@@ -72,6 +72,7 @@ def cli(
         raise click.UsageError(
             "only the owner can change a model: sign as the owner (--account) instead of --owner"
         )
+    content = None if statement is None else read_json(statement)
     record = open_record(deployments)
     system = record.system()
     sender = signer(account) if changes or payout or owner is None else None
@@ -89,7 +90,6 @@ def cli(
             system.models.setPayTo(model_id, pay_to, sender=sender)
     if statement is not None:
         assert sender is not None
-        content = parse_json(statement.read_bytes(), "statement")
         signed = models.sign_statement(record, system, name, content, sender)
         if fleet is None:
             click.echo(json.dumps(signed.to_json(), indent=2, ensure_ascii=False))

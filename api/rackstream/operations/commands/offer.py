@@ -57,6 +57,8 @@ def cli(
 
     registrar = signer(account)
     cluster = cluster_file.read(path)
+    for warning in cluster.warnings():
+        click.echo(f"warning: {warning}", err=True)
     plan = sale.plan_of(cluster)
     require_own(deployments)
     record = open_record(deployments, sources=True)

@@ -57,6 +57,8 @@ def cli(
 
     registrar = signer(account)
     cluster = cluster_file.read(path, changes)
+    for warning in cluster.warnings():
+        click.echo(f"warning: {warning}", err=True)
     if cluster.offering is not None:
         raise click.UsageError(
             "the file's shares are to be offered ([offering]): use `rackstream run offer`"

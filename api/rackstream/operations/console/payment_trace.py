@@ -5,16 +5,15 @@
 
 from __future__ import annotations
 
-import json
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
 import httpx
 from rich.markup import escape
 from rich.table import Table
 
 from rackstream.audit.payment_tracer import PaymentTracer
+from rackstream.config_files import read_json
 from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.domain.revenue.payment_trace import (
     EVENTS,
@@ -59,11 +58,7 @@ def fetch(url: str, receipt_id: str) -> ProvenReceipt:
 
 def read(path: Path) -> ProvenReceipt:
     """Read a gateway's answer with a receipt from a file. Raises InvalidInput."""
-    try:
-        content: Any = json.loads(path.read_bytes())
-    except (OSError, ValueError) as error:
-        raise InvalidInput(f"{path} is not a receipt in JSON: {error}", value=str(path)) from error
-    return ProvenReceipt.from_json(content)
+    return ProvenReceipt.from_json(read_json(path))
 
 
 def follow(record: Record, proven: ProvenReceipt) -> PaymentTrace:

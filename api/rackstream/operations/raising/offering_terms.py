@@ -25,13 +25,13 @@ date.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.config_files import check_keys, sha256_of
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
@@ -391,8 +391,7 @@ def _loans(loans: object) -> tuple[LoanLimits, ...]:
 def _table(name: str, value: object, known: frozenset[str]) -> Mapping[str, Any]:
     if not isinstance(value, dict):
         raise Malformed(name, value, "a table of fields")
-    for unknown in sorted(value.keys() - known):
-        raise Malformed("field", unknown, f"one of {', '.join(sorted(known))}")
+    check_keys(value, known, f"[{name}]")
     return value
 
 
@@ -429,9 +428,9 @@ def _account(given: Mapping[str, Any], field: str) -> Address:
 
 def _digest(path: Path) -> bytes:
     try:
-        return hashlib.sha256(path.read_bytes()).digest()
-    except OSError as error:
-        raise Malformed("prospectus", str(path), f"a readable file ({error.strerror})") from None
+        return sha256_of(path)
+    except Malformed as error:
+        raise Malformed("prospectus", str(path), str(error.limit)) from None
 
 
 def _require(field: str, value: int, minimum: int, maximum: int, shown: Any = str) -> None:

@@ -89,12 +89,12 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path: Path) ->
         ("offering", "lockRetail", "2200-01-01", "lockRetail is 2200-01-01 .*, must be 1970"),
         ("offering", "excludedCountries", "408", "excludedCountries is '408', expected a list"),
         ("offering", "excludedCountries", [1_000], "excludedCountries"),
-        ("offering", "priec", 1, "field is 'priec', expected one of"),
+        ("offering", "priec", 1, "unknown key 'priec' .*: did you mean 'price'"),
         ("loan", "rank", 3, "rank is 3, must be 1 to 2"),
         ("loan", "rank", 1, "rank 1 occurs twice"),
         ("loan", "maxPrincipal", "0.99", r"maxPrincipal is \$0\.990000, must be \$1\.0"),
         ("loan", "maxRateBps", 10_001, "maxRateBps"),
-        ("loan", "rate", 1, "field is 'rate', expected one of"),
+        ("loan", "rate", 1, "unknown key 'rate' in .loans.: "),
     ],
 )
 def test_read__absurd_term__is_refused_with_the_limit(

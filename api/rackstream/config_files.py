@@ -1,0 +1,144 @@
+"""Reads the text, JSON and TOML files that users write, as their editors save them.
+
+Errors name the file and the cause. They never show the file's content, which may be a secret.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import tomllib
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager
+from difflib import get_close_matches
+from io import BufferedReader
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+from rackstream.errors import InvalidInput, Malformed
+
+MAX_BYTES: Final = 10_000_000
+MAX_DEPTH: Final = 32
+
+_SHALLOW: Final = f"at most {MAX_DEPTH} levels of nesting"
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+# tomllib needs quadratic time and memory for the parts of a dotted key.
+_KEY_PART: Final = r"""(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.[ \t]*+"""
+_DEEP_KEY: Final = re.compile(rf"(?:^|[{{,])[ \t\[]*+(?:{_KEY_PART}){{{MAX_DEPTH}}}", re.MULTILINE)
+
+OnMistake = Callable[[InvalidInput], None]
+"""Gets each duplicate or unknown key. A command refuses the file; a service warns and starts."""
+
+
+def refuse(mistake: InvalidInput) -> NoReturn:
+    raise mistake
+
+
+def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
+    """A file in UTF-8, UTF-16 or UTF-32, with `\\n` as line ending. Raises Malformed."""
+    with _opened(path) as file:
+        content = file.read(max_bytes + 1)
+    if len(content) > max_bytes:
+        raise _malformed(path, f"at most {max_bytes:,} bytes")
+    try:
+        text = content.decode(json.detect_encoding(content))
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise _malformed(path, f"UTF-8, but line {line} is not: save it as UTF-8") from None
+    if "\0" in text:
+        raise _malformed(path, "text, but it has binary data: save it as plain text")
+    return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def read_json(path: Path, max_bytes: int = MAX_BYTES, on_mistake: OnMistake = refuse) -> Any:
+    """The value in a JSON file. Raises InvalidInput."""
+    return _parse(path, read_text(path, max_bytes), "JSON", float, on_mistake)
+
+
+def read_table(
+    path: Path, max_bytes: int = MAX_BYTES, parse_float: Callable[[str], Any] = float
+) -> dict[str, Any]:
+    """The fields of a JSON or TOML file. Raises InvalidInput."""
+    text = read_text(path, max_bytes)
+    is_json = text.lstrip().startswith("{") or path.suffix.lower() == ".json"
+    table = _parse(path, text, "JSON" if is_json else "TOML", parse_float, refuse)
+    if not isinstance(table, dict):
+        raise _malformed(path, "a JSON object")
+    return table
+
+
+def sha256_of(path: Path) -> bytes:
+    """The digest of a document of any size. Raises Malformed."""
+    with _opened(path) as file:
+        return hashlib.file_digest(file, "sha256").digest()
+
+
+def check_keys(
+    keys: Iterable[str], known: Collection[str], where: str, on_mistake: OnMistake = refuse
+) -> None:
+    """Report each key that is not `known`, with the key that was probably meant."""
+    by_lower_case = {key.lower(): key for key in known}
+    for key in keys:
+        if key not in known:
+            similar = get_close_matches(key[:100].lower(), by_lower_case, n=1)
+            advice = (
+                f"did you mean {by_lower_case[similar[0]]!r}?"
+                if similar
+                else f"the keys are {', '.join(sorted(known))}"
+            )
+            on_mistake(InvalidInput(f"unknown key {key[:100]!r} in {where}: {advice}", value=key))
+
+
+@contextmanager
+def _opened(path: Path) -> Iterator[BufferedReader]:
+    try:
+        with path.open("rb") as file:
+            yield file
+    except (OSError, ValueError) as error:
+        raise _malformed(path, f"readable ({getattr(error, 'strerror', error)})") from None
+
+
+def _parse(
+    path: Path, text: str, syntax: str, parse_float: Callable[[str], Any], on_mistake: OnMistake
+) -> Any:
+    def table_of(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        table = dict(pairs)
+        if len(table) < len(pairs):
+            for key, count in Counter(key for key, _ in pairs).items():
+                if count > 1:
+                    message = f"key {key[:100]!r} occurs {count} times in one object of {path}"
+                    on_mistake(InvalidInput(f"{message}: keep one", value=key))
+        return table
+
+    if not text.strip():
+        raise _malformed(path, f"{syntax}, but it is empty")
+    try:
+        if syntax == "JSON":
+            value = json.loads(text, object_pairs_hook=table_of, parse_float=parse_float)
+        elif _DEEP_KEY.search(text):
+            raise _malformed(path, _SHALLOW)
+        else:
+            value = tomllib.loads(text, parse_float=parse_float)
+    except RecursionError:
+        raise _malformed(path, _SHALLOW) from None
+    except ValueError as error:
+        raise _malformed(path, f"valid {syntax} ({error})") from None
+    _check_values(path, value, 0)
+    return value
+
+
+def _check_values(path: Path, value: object, depth: int) -> None:
+    """Refuse values that parse, but cannot be printed or encoded."""
+    if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
+        raise _malformed(path, "whole characters, but a \\u escape is half of one")
+    if isinstance(value, dict | list):
+        if depth == MAX_DEPTH:
+            raise _malformed(path, _SHALLOW)
+        for child in (*value, *value.values()) if isinstance(value, dict) else value:
+            _check_values(path, child, depth + 1)
+
+
+def _malformed(path: Path, expected: str) -> Malformed:
+    return Malformed("file", str(path), expected)
