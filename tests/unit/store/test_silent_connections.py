@@ -13,7 +13,7 @@ from rackstream.errors import DatabaseBusy, StoreUnavailable
 from rackstream.store import database as database_module
 from rackstream.store.connection import Timeouts
 from rackstream.store.database import Database
-from tests.support.relay import Relay
+from tests.support.database_relay import DatabaseRelay
 
 # Each test shortens only the limit that it is about, so that a slow machine cannot trip the other.
 QUICK_CLIENT = Timeouts(answer_seconds=0.5, session_seconds=600)
@@ -39,7 +39,7 @@ async def connect(url):
 @pytest.fixture
 async def relay(url, connect):
     """Closes before the databases do, so that they need not wait for silent connections."""
-    async with Relay(url) as relay:
+    async with DatabaseRelay(url) as relay:
         yield relay
 
 
