@@ -12,10 +12,13 @@ import json
 import re
 import runpy
 import sys
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import redirect_stdout
 from enum import Enum
 from functools import reduce
 from importlib import import_module
+from io import StringIO
 from pathlib import Path
 from typing import Any, get_args
 from unittest.mock import patch
@@ -24,6 +27,7 @@ import click
 from ape.cli import ConnectedProviderCommand
 from pydantic_core import PydanticUndefined
 
+from rackstream.__main__ import main
 from tests.support.public import SETTINGS, contract_abis, rest_documents
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -46,8 +50,38 @@ DOCUMENTED_IMPORTS = {
     "api.domain.api_key": ("ApiKey", "ApiKey.parse", "ApiKey.payer", "ApiKey.signer"),
     "api.domain.gpu_set": ("GpuRecord", "GpuSet", "GpuSet.to_manifest"),
     "api.errors": ("OfferRefused", "SpendLimitReached"),
+    "rackstream.client": (
+        *("Answered", "ApiKey", "ApiKey.parse", "ApiKey.payer", "ApiKey.signer", "ask"),
+        *("AsyncPayingTransport", "PayingTransport", "Terms", "Terms.from_record"),
+        *("Balance", "ChainClient", "OwnReceipt", "Signer", "VoucherChannel", "Wallet"),
+        *("Client", "Client.ask", "Client.balance", "Client.close", "Client.get"),
+        *("Client.openai", "Client.receipts", "Client.stream", "Client.transport"),
+        *("BadApiKey", "GatewayUnavailable", "OfferRefused", "PaymentRefused"),
+        *("RackstreamError", "SpendLimitReached"),
+    ),
+    "rackstream.domain.payments.model_statement": (
+        "SignedModelStatement",
+        "SignedModelStatement.from_json",
+        "SignedModelStatement.verify",
+    ),
+    "rackstream.domain.payments.published_batches": (
+        "PublishedBatch",
+        "PublishedBatch.from_json",
+        "PublishedBatch.require_root",
+    ),
+    "rackstream.domain.payments.receipts_token": (
+        "ReceiptsToken",
+        "ReceiptsToken.text",
+        "receipts_request",
+    ),
 }
-"""What a README names for programs of its reader's own."""
+"""What the docs of a release tell users to import."""
+
+SERVICES = (
+    *("access", "agent", "audit", "client", "gateway", "keeper", "mcp", "ngram", "oracle"),
+    *("statement", "web"),
+)
+"""Commands `rackstream NAME` that parse their arguments with argparse."""
 
 _DEMANDS = ("needs ", "may be ")
 
@@ -111,25 +145,51 @@ def _of_click(spelling: str, parameter: click.Parameter) -> Iterator[str]:
         yield f"{spelling} is {default} by default"
 
 
+def commands() -> Iterator[str]:
+    """`rackstream NAME` and `rackstream run NAME`, with the options that their help shows."""
+    scripts = sorted({path.stem for path in (ROOT / "scripts").glob("*.py")} - {"demo", "up"})
+    for name in ("console", "demo", "scenario", "up", *(f"run {script}" for script in scripts)):
+        status, text = _help_of(name)
+        if status in (0, None):
+            yield f"rackstream: has {name}"
+        for option in re.findall(r"(?:^  (?:-\w, )?| / )(--[a-z0-9-]+)", text, re.MULTILINE):
+            yield f"rackstream {name}: has {option}"
+
+
+def _help_of(name: str) -> tuple[object, str]:
+    """The exit status and output of `rackstream NAME --help`."""
+    with redirect_stdout(StringIO()) as output, patch.object(sys, "argv", []):
+        try:
+            status = main([*name.split(), "--help"])
+        except SystemExit as ended:
+            status = ended.code
+    return status, output.getvalue()
+
+
 class _Parsed(Exception):
     def __init__(self, parser: argparse.ArgumentParser) -> None:
         self.parser = parser
 
 
 def services() -> Iterator[str]:
-    """`python -m api.NAME`: arguments of the services that take any."""
-    for name in ("api.client", "api.gateway", "api.oracle"):
-        yield from _of_parser(name, _parser_of(name))
+    """Arguments of the services, as `rackstream NAME` and as `python -m MODULE`."""
+    for name in SERVICES:
+        yield from _of_parser(f"rackstream {name}", _parser_of("rackstream", name))
+    for module in ("api.client", "api.gateway", "api.oracle", "rackstream.access.ssh_sandbox"):
+        yield from _of_parser(module, _parser_of(module))
 
 
-def _parser_of(module: str) -> argparse.ArgumentParser:
+def _parser_of(module: str, *arguments: str) -> argparse.ArgumentParser:
     def stop(parser: argparse.ArgumentParser, *_: object) -> None:
         raise _Parsed(parser)
 
     with (
         patch.object(argparse.ArgumentParser, "parse_args", stop),
-        patch.object(sys, "argv", [module]),
+        patch.object(sys, "argv", [module, *arguments]),
+        warnings.catch_warnings(),
     ):
+        # runpy warns if another test has imported the module.
+        warnings.filterwarnings("ignore", ".*found in sys.modules", RuntimeWarning)
         try:
             runpy.run_module(module, run_name="__main__")
         except _Parsed as parsed:
@@ -236,7 +296,7 @@ _METHODS = ("get", "put", "post", "delete", "patch")
 
 
 def rest() -> Iterator[str]:
-    """Routes, parameters, bodies and answers of the reporter and the gateway."""
+    """Routes, parameters, bodies and answers of the services."""
     for service, document in rest_documents().items():
         for path, item in document["paths"].items():
             for method in (name for name in _METHODS if name in item):
@@ -376,13 +436,24 @@ def broken_by_demo(folder: Path) -> list[str]:
 
 INTERFACES: Mapping[str, Callable[[], Iterator[str]]] = {
     function.__name__: function
-    for function in (scripts, services, console, imports, make, environment, rest, contracts)
+    for function in (
+        scripts,
+        commands,
+        services,
+        console,
+        imports,
+        make,
+        environment,
+        rest,
+        contracts,
+    )
 }
 
 
 def released(release: str, interface: str) -> list[str]:
-    """What a release said of one of its interfaces."""
-    return (RELEASES / release / f"{interface}.txt").read_text().splitlines()
+    """What a release said of one of its interfaces; nothing if it did not have it yet."""
+    path = RELEASES / release / f"{interface}.txt"
+    return path.read_text().splitlines() if path.exists() else []
 
 
 def record(release: str, demo_folder: Path) -> None:

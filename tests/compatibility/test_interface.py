@@ -12,6 +12,7 @@ import pytest
 from tests.compatibility.interface import INTERFACES, RELEASES, ROOT, broken, released
 
 NAMES = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir())
+NEWEST = "3cf61a4"
 
 BAD_SETTINGS = {
     "api.agent": ([], "RACKSTREAM_AGENT_SOURCE"),
@@ -23,10 +24,12 @@ BAD_SETTINGS = {
 """Each service's arguments, and a variable that its error names."""
 
 
-@pytest.mark.parametrize("release", NAMES)
 @pytest.mark.parametrize("interface", INTERFACES)
-def test_interface__of_an_earlier_release__is_kept(release: str, interface: str) -> None:
-    assert broken(released(release, interface), INTERFACES[interface]()) == []
+def test_interface__of_an_earlier_release__is_kept(interface: str) -> None:
+    today = list(INTERFACES[interface]())
+    assert released(NEWEST, interface)
+    found = {release: broken(released(release, interface), today) for release in NAMES}
+    assert found == {release: [] for release in NAMES}
 
 
 def test_services__without_their_settings__end_with_status_2_and_name_the_variable(

@@ -12,16 +12,14 @@ from importlib import import_module
 from typing import Any
 
 import ape
-import httpx
 import pytest
 
 from rackstream.domain.payments.published_batches import PublishedBatch
 from tests.compatibility.interface import RELEASES
-from tests.compatibility.stored import AGENT, FIRST_EPOCH, GATEWAY, Stored, address, until
+from tests.compatibility.stored import AGENT, GATEWAY, HOUR, Stored, address, get, until
 
 RELEASE = "32a956d"
-HOUR = 3_600
-LAST_EPOCH = 499_334
+FIRST_EPOCH, LAST_EPOCH = 499_332, 499_334
 HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
 HELD, CLAIMED_USD6, CLAIMABLE_USD6 = 400_000 * 10**6, 2_957_165, 3_062
 CUSTOMER, TRIAL_KEY = address(16), address(42)
@@ -48,25 +46,8 @@ def running(stored: Stored) -> Stored:
     return stored
 
 
-def share_of(stored: Stored) -> str:
-    return str(stored.record["shares"]["1"]["address"])
-
-
-def run_script(stored: Stored, name: str, *arguments: str) -> None:
-    """`ape run NAME`, in this process."""
-    network = ["--network", f"ethereum:local:{stored.chain_url}"]
-    place = ["--deployments", str(stored.deployments)]
-    import_module(f"scripts.{name}").cli.main([*network, *place, *arguments], standalone_mode=False)
-
-
-def get(url: str) -> Any:
-    answer = httpx.get(url, timeout=30)
-    assert answer.is_success, answer.text
-    return answer.json()
-
-
 def test_chain__of_the_release__has_holdings_and_income_as_written(stored: Stored) -> None:
-    share, waterfall = share_of(stored), stored.record["contracts"]["Waterfall"]["address"]
+    share, waterfall = stored.share, stored.record["contracts"]["Waterfall"]["address"]
     assert stored.read(share, "balanceOf(address)", HOLDER) == [HELD]
     assert stored.read(share, "claimedUsd6(address)", HOLDER) == [CLAIMED_USD6]
     assert stored.read(share, "claimableUsd6(address)", HOLDER) == [CLAIMABLE_USD6]
@@ -78,7 +59,7 @@ def test_chain__of_the_release__has_holdings_and_income_as_written(stored: Store
 def test_status__of_the_released_record__agrees_with_chain_and_sources(
     stored: Stored, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    run_script(stored, "status")
+    stored.run_script("status")
     told = capsys.readouterr().out
     assert "All contracts have the recorded code and sources." in told
     assert "RACK1" in told
@@ -150,7 +131,7 @@ def test_customer__with_a_program_of_the_release__pays_on(running: Stored) -> No
 def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_reported(
     running: Stored,
 ) -> None:
-    running.start_agent()
+    running.start_agent(FIRST_EPOCH)
 
     def has(url: str, field: str, least: int) -> bool:
         agents = get(f"{url}/v1/clusters/1")["agents"]
@@ -172,9 +153,9 @@ def test_agent__with_a_batch_undelivered__delivers_it_and_the_next_epoch_is_repo
 
 
 def test_claim__of_released_income__is_paid(stored: Stored) -> None:
-    share, stablecoin = share_of(stored), stored.record["stablecoin"]
+    share, stablecoin = stored.share, stored.record["stablecoin"]
     (before,) = stored.read(stablecoin, "balanceOf(address)", HOLDER)
-    run_script(stored, "claim", "--account", "TEST::10", "--cluster", "1")
+    stored.run_script("claim", "--account", "TEST::10", "--cluster", "1")
     (claimed,) = stored.read(share, "claimedUsd6(address)", HOLDER)
     assert claimed >= CLAIMED_USD6 + CLAIMABLE_USD6
     assert stored.read(stablecoin, "balanceOf(address)", HOLDER) == [
