@@ -10,7 +10,6 @@ from importlib.metadata import packages_distributions
 from itertools import accumulate
 from pathlib import Path
 
-import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -50,7 +49,7 @@ LOADED_BY_NAME = {"ape-foundry", "httptools", "tzdata"}
 OF_THE_CALLER = {"openai"}
 """Imported only to return an object of that package, for callers who have it."""
 
-DISTRIBUTIONS = packages_distributions()
+_distributions = cache(packages_distributions)
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 REQUIREMENTS: dict[str, list[str]] = {
     "": PROJECT["dependencies"],
@@ -106,7 +105,7 @@ def _required(requirements: Iterable[str]) -> set[str]:
 
 
 def _distributions_of(package: str) -> set[str]:
-    return {canonicalize_name(name) for name in DISTRIBUTIONS.get(package, ())}
+    return {canonicalize_name(name) for name in _distributions().get(package, ())}
 
 
 def test_extras__in_the_project__each_has_its_parts() -> None:
@@ -114,20 +113,21 @@ def test_extras__in_the_project__each_has_its_parts() -> None:
     assert all(_files_of(extra) for extra in PARTS)
 
 
-@pytest.mark.parametrize("extra", PARTS)
-def test_requirements__of_an_extra__cover_what_its_parts_import(extra: str) -> None:
-    required = _required([*REQUIREMENTS[""], *REQUIREMENTS[extra]])
-    missing = {
-        package: file
+def test_requirements__of_an_extra__cover_what_its_parts_import() -> None:
+    missing = [
+        f"[{extra}] {file} imports {package}"
+        for extra in PARTS
         for package, file in _packages_reached(_files_of(extra)).items()
-        if package not in OF_THE_CALLER and not _distributions_of(package) & required
-    }
+        if package not in OF_THE_CALLER
+        and not _distributions_of(package) & _required([*REQUIREMENTS[""], *REQUIREMENTS[extra]])
+    ]
     assert not missing
 
 
-@pytest.mark.parametrize("extra", PARTS)
-def test_requirements__of_an_extra__are_imported_by_its_parts(extra: str) -> None:
-    reached = _packages_reached(_files_of(extra))
-    imported = set().union(*map(_distributions_of, reached))
-    own = [one for one in REQUIREMENTS[extra] if Requirement(one).name != PROJECT["name"]]
-    assert _required(own) - imported <= LOADED_BY_NAME
+def test_requirements__of_an_extra__are_imported_by_its_parts() -> None:
+    unused = []
+    for extra in PARTS:
+        imported = set().union(*map(_distributions_of, _packages_reached(_files_of(extra))))
+        own = [one for one in REQUIREMENTS[extra] if Requirement(one).name != PROJECT["name"]]
+        unused += [f"[{extra}] {name}" for name in _required(own) - imported - LOADED_BY_NAME]
+    assert not unused

@@ -5,8 +5,6 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
-import pytest
-
 from tests.architecture.tree import ROOT, SERVICES, files, python_imports, python_tree, short
 
 PACKAGE = ROOT / "api" / "rackstream"
@@ -152,51 +150,64 @@ def _imports(path: Path) -> set[str]:
     return found
 
 
+def _allowed(name: str) -> set[str]:
+    """The rooms that a module may import."""
+    room = _room(name)
+    allowed = {room, *MAY_IMPORT.get(room, ()), *(() if room in BASE else BASE)}
+    return allowed | {"settings", "service_command"} if name in ENTRY_POINTS else allowed
+
+
 def test_rooms__as_in_the_tree__each_has_its_rule() -> None:
     assert {_room(_name(path)) for path in _sources()} == MAY_IMPORT.keys()
 
 
-@pytest.mark.parametrize("path", _sources(), ids=short)
-def test_imports__between_rooms__only_as_the_table_allows(path: Path) -> None:
-    room = _room(_name(path))
-    allowed = {room, *MAY_IMPORT[room], *(() if room in BASE else BASE)}
-    if _name(path) in ENTRY_POINTS:
-        allowed |= {"settings", "service_command"}
-    assert not [module for module in _imports(path) if _room(module) not in allowed]
+def test_imports__between_rooms__only_as_the_table_allows() -> None:
+    wrong = [
+        f"{_name(path)} imports {module}"
+        for path in _sources()
+        for module in sorted(_imports(path))
+        if _room(module) not in _allowed(_name(path))
+    ]
+    assert not wrong
 
 
-@pytest.mark.parametrize("service", WITHIN)
-def test_imports__within_a_service__only_downward(service: str) -> None:
-    level = {part: depth for depth, parts in enumerate(WITHIN[service]) for part in parts}
-
+def test_imports__within_a_service__only_downward() -> None:
     def part(name: str) -> str:
-        return name.split("/")[1]
+        return "/".join(name.split("/")[:2])
 
-    own = [path for path in _sources() if _name(path).startswith(f"{service}/")]
+    level = {
+        f"{service}/{name}": depth
+        for service, layers in WITHIN.items()
+        for depth, names in enumerate(layers)
+        for name in names
+    }
+    own = [path for path in _sources() if _room(_name(path)) in WITHIN]
     assert {part(_name(path)) for path in own} == level.keys()
     wrong = [
         f"{_name(path)} imports {module}"
         for path in own
-        for module in _imports(path)
-        if module.startswith(f"{service}/")
+        for module in sorted(_imports(path))
+        if _room(module) == _room(_name(path))
         and part(module) != part(_name(path))
         and level[part(module)] <= level[part(_name(path))]
     ]
     assert not wrong
 
 
-@pytest.mark.parametrize("package", PACKAGES)
-def test_packages__known_to_some_rooms__are_imported_there_alone(package: str) -> None:
-    users = {
-        _name(path)
+def test_packages__known_to_some_rooms__are_imported_there_alone() -> None:
+    uses = {
+        (_name(path), package)
         for path in _sources()
         for _, module in python_imports(path)
-        if module.split(".")[0] == package
+        if (package := module.split(".")[0]) in PACKAGES
     }
-    assert users
-    assert not [
-        one for one in users if not f"{one}/".startswith(tuple(f"{p}/" for p in PACKAGES[package]))
+    assert {package for _, package in uses} == PACKAGES.keys()
+    wrong = [
+        f"{name} imports {package}"
+        for name, package in sorted(uses)
+        if not f"{name}/".startswith(tuple(f"{room}/" for room in PACKAGES[package]))
     ]
+    assert not wrong
 
 
 def test_imports__of_the_package__neither_scripts_nor_tests_nor_old_names() -> None:
@@ -245,14 +256,10 @@ def _is_float(node: ast.AST) -> bool:
     return isinstance(node, ast.BinOp) and isinstance(node.op, ast.Div)
 
 
-@pytest.mark.parametrize(
-    "path",
-    [*files("api/rackstream/domain", ".py"), *files("api/rackstream", "formatting.py")],
-    ids=short,
-)
-def test_numbers__where_money_and_figures_are_made__are_never_floats(path: Path) -> None:
+def test_numbers__where_money_and_figures_are_made__are_never_floats() -> None:
     wrong = [
         f"{short(path)}:{getattr(node, 'lineno', '?')}"
+        for path in (*files("api/rackstream/domain", ".py"), *files("api", "formatting.py"))
         for node in ast.walk(python_tree(path))
         if _is_float(node)
     ]
@@ -267,16 +274,21 @@ def test_folders__of_the_package__are_small_enough_to_look_through() -> None:
 
 def test_inits__but_those_that_export_names__hold_a_docstring_alone() -> None:
     exporting = {folder / "__init__.py" for folder in EXPORTING}
-    for path in set(files("api/rackstream", "__init__.py")) - exporting:
-        (only,) = python_tree(path).body
-        assert isinstance(only, ast.Expr), short(path)
+    wrong = [
+        short(path)
+        for path in files("api/rackstream", "__init__.py")
+        if path not in exporting and [type(node) for node in python_tree(path).body] != [ast.Expr]
+    ]
+    assert not wrong
 
 
-@pytest.mark.parametrize("path", sorted((ROOT / "scripts").glob("*.py")), ids=short)
-def test_scripts__each__only_name_a_command_of_the_package(path: Path) -> None:
-    modules = {module for _, module in python_imports(path)}
-    assert any(module.endswith(".cli") for module in modules)
-    assert all(module.startswith("rackstream.") for module in modules)
+def test_scripts__each__only_name_a_command_of_the_package() -> None:
+    def names_a_command(path: Path) -> bool:
+        modules = {module for _, module in python_imports(path)}
+        is_own = all(module.startswith("rackstream.") for module in modules)
+        return is_own and any(module.endswith(".cli") for module in modules)
+
+    assert not [short(path) for path in ROOT.glob("scripts/*.py") if not names_a_command(path)]
 
 
 def test_paths__in_the_package__never_lead_above_it() -> None:

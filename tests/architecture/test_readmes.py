@@ -80,11 +80,14 @@ def _exists(name: str, document: Path) -> bool:
     return _is_ignored(name)
 
 
-@pytest.mark.parametrize("document", _documents(), ids=short)
-def test_document__paths_that_it_names__exist(document: Path) -> None:
-    named = {name for name in _CODE.findall(document.read_text()) if _PATH.match(name)}
-    missing = sorted(name for name in named if not _exists(name, document))
-    assert not missing, f"{short(document)} names {missing}"
+def test_document__paths_that_it_names__exist() -> None:
+    missing = [
+        f"{short(document)}: {name}"
+        for document in _documents()
+        for name in sorted(set(_CODE.findall(document.read_text())))
+        if _PATH.match(name) and not _exists(name, document)
+    ]
+    assert not missing
 
 
 def _anchors(document: Path) -> set[str]:
@@ -94,17 +97,17 @@ def _anchors(document: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("document", _documents(), ids=short)
-def test_document__links__lead_to_files_and_headings(document: Path) -> None:
+def test_document__links__lead_to_files_and_headings() -> None:
     broken = []
-    for link in _LINK.findall(document.read_text()):
-        path, _, anchor = link.partition("#")
-        target = document.parent / path if path else document
-        if "://" not in link and (
-            not target.exists() or (anchor and anchor not in _anchors(target))
-        ):
-            broken.append(link)
-    assert not broken, f"{short(document)} links to {broken}"
+    for document in _documents():
+        for link in _LINK.findall(document.read_text()):
+            path, _, anchor = link.partition("#")
+            target = document.parent / path if path else document
+            if "://" not in link and (
+                not target.exists() or (anchor and anchor not in _anchors(target))
+            ):
+                broken.append(f"{short(document)}: {link}")
+    assert not broken
 
 
 # -- commands -------------------------------------------------------------------------------------
@@ -115,16 +118,21 @@ def _run_commands() -> set[str]:
     return {path.stem for path in folder.glob("*.py")} - {"__init__"}
 
 
-@pytest.mark.parametrize("document", _documents(), ids=short)
-def test_document__commands_that_it_names__exist(
-    document: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    said = _said(document.read_text())
+def test_document__commands_that_it_names__exist(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--help"]) == 0
-    commands = set(re.findall(r"^  ([a-z]+)  ", capsys.readouterr().out, re.MULTILINE))
-    assert set(_MAKE.findall(said)) <= set(_TARGET.findall((ROOT / "Makefile").read_text()))
-    assert set(_RUN.findall(said)) <= _run_commands()
-    assert set(_RACKSTREAM.findall(said)) <= commands
+    known = {
+        _MAKE: set(_TARGET.findall((ROOT / "Makefile").read_text())),
+        _RUN: _run_commands(),
+        _RACKSTREAM: set(re.findall(r"^  ([a-z]+)  ", capsys.readouterr().out, re.MULTILINE)),
+    }
+    unknown = [
+        f"{short(document)}: {found[0]}"
+        for document in _documents()
+        for pattern, names in known.items()
+        for found in pattern.finditer(_said(document.read_text()))
+        if found[1] not in names
+    ]
+    assert not unknown
 
 
 def _invocations(text: str) -> Iterator[tuple[str, list[str]]]:
@@ -143,15 +151,15 @@ def _options(name: str) -> set[str]:
     return {option for parameter in command.params for option in parameter.opts} | {"--help"}
 
 
-@pytest.mark.parametrize("document", _documents(), ids=short)
-def test_document__options_of_run_commands__exist(document: Path) -> None:
+def test_document__options_of_run_commands__exist() -> None:
     unknown = [
-        f"{name} {option}"
+        f"{short(document)}: {name} {option}"
+        for document in _documents()
         for name, options in _invocations(document.read_text())
         for option in options
         if option not in _options(name) | {"--network"}
     ]
-    assert not unknown, f"{short(document)} names {unknown}"
+    assert not unknown
 
 
 def test_commands_page__table__has_every_run_command() -> None:
@@ -190,20 +198,27 @@ def test_pages__settings_that_they_name__exist() -> None:
 
 # -- Python examples ------------------------------------------------------------------------------
 
-_EXAMPLES = [
-    pytest.param(body, id=f"{page.name}-{number}")
-    for page in files("docs", ".md")
-    for number, body in enumerate(_blocks(page.read_text(), "python"))
-]
 
-
-@pytest.mark.parametrize("example", _EXAMPLES)
-def test_example__in_python__begins_with_its_imports_and_finds_them(example: str) -> None:
+def _fault_of_imports(example: str) -> str | None:
     tree = ast.parse(example)
     imports = [node for node in tree.body if isinstance(node, ast.Import | ast.ImportFrom)]
-    assert imports
-    assert tree.body[: len(imports)] == imports
-    exec(compile(ast.Module(imports, []), "example", "exec"), {})
+    if not imports or tree.body[: len(imports)] != imports:
+        return "does not begin with all its imports"
+    try:
+        exec(compile(ast.Module(imports, []), "example", "exec"), {})
+    except ImportError as error:
+        return str(error)
+    return None
+
+
+def test_example__in_python__begins_with_its_imports_and_finds_them() -> None:
+    faults = [
+        f"{page.name}, example {number}: {fault}"
+        for page in files("docs", ".md")
+        for number, example in enumerate(_blocks(page.read_text(), "python"), start=1)
+        if (fault := _fault_of_imports(example))
+    ]
+    assert not faults
 
 
 # -- the README -----------------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import os
 import re
 from collections.abc import Iterator
 from functools import cache
@@ -21,11 +22,21 @@ _SKIPPED = {
 _SOLIDITY_IMPORT = re.compile(r'^\s*import\b[^;]*?"([^"]+)"\s*;', re.MULTILINE)
 
 
+@cache
+def _own_files() -> list[Path]:
+    found = []
+    for folder, inner, names in os.walk(ROOT):
+        inner[:] = set(inner) - _SKIPPED
+        found += [Path(folder, name) for name in names]
+    return sorted(found)
+
+
 def files(folder: str, ending: str) -> Iterator[Path]:
     """The project's own files under a folder, by the end of their names."""
-    for path in sorted((ROOT / folder).rglob(f"*{ending}")):
-        if not _SKIPPED & set(path.relative_to(ROOT).parts):
-            yield path
+    start = f"{ROOT / folder}{os.sep}"
+    return (
+        path for path in _own_files() if path.name.endswith(ending) and str(path).startswith(start)
+    )
 
 
 def short(path: Path) -> str:
@@ -46,8 +57,13 @@ def python_tree(path: Path) -> ast.Module:
     return ast.parse(path.read_text(), filename=str(path))
 
 
-def python_imports(path: Path) -> Iterator[tuple[int, str]]:
+@cache
+def python_imports(path: Path) -> list[tuple[int, str]]:
     """(line, module) of every import in a Python file; `from a import b` gives a and a.b."""
+    return list(_imports(path))
+
+
+def _imports(path: Path) -> Iterator[tuple[int, str]]:
     for node in ast.walk(python_tree(path)):
         if isinstance(node, ast.Import):
             for alias in node.names:
