@@ -6,6 +6,8 @@ SHELL := /bin/sh
 PYTHON ?=
 HOST_PATH := $(PATH)
 BIN := .venv/bin
+# Marks of an environment that can run Rackstream, and of one that can also test and check it.
+RUNNABLE := .toolchain/runnable
 READY := .toolchain/ready
 
 # The same as `.toolchain/activate` sets. Bytecode is wanted: without it every start takes twice as long.
@@ -20,11 +22,11 @@ help: ## Say what the commands are
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z]+:.*## / {printf "  make %-9s %s\n", $$1, $$2}' Makefile
 	@echo; echo "Needs Python 3.11, 3.12 or 3.13 and make; the rest comes from PyPI and npm. PYTHON=… names an interpreter."
 
-$(READY): requirements.lock package-lock.json scripts/_toolchain/environment.py scripts/_toolchain/toolchain.py scripts/_toolchain/solc.js
+$(RUNNABLE) $(READY): requirements.lock package-lock.json $(addprefix scripts/_toolchain/,environment.py packages.py toolchain.py solc.js)
 	@python=$(if $(PYTHON),"$(PYTHON)",$$(PATH="$(HOST_PATH)"; for name in python3 python3.13 python3.12 python3.11 python; do \
 		command -v $$name && break; done)); \
 	if [ -z "$$python" ]; then echo "setup: no Python on PATH; 3.11, 3.12 or 3.13 is needed" >&2; exit 1; fi; \
-	PATH="$(HOST_PATH)" "$$python" scripts/_toolchain/environment.py --python "$(PYTHON)"
+	PATH="$(HOST_PATH)" "$$python" -m scripts._toolchain.environment --python "$(PYTHON)" $(if $(filter $(READY),$@),--development)
 	@touch $@
 
 .PHONY: setup
@@ -35,21 +37,21 @@ TRACE ?= $(wildcard ../shared/data/gpu_duty_cycle.csv.gz)
 REQUESTS ?= $(wildcard ../shared/data/llm_requests_code.csv.gz)
 
 .PHONY: demo
-demo: $(READY) ## Tokenise, measure, lease, pay and stream a GPU cluster (TRACE=FILE, REQUESTS=FILE, EPOCHS=n)
+demo: $(RUNNABLE) ## Tokenise, measure, lease, pay and stream a GPU cluster (TRACE=FILE, REQUESTS=FILE, EPOCHS=n)
 	@$(BIN)/python -m rackstream demo $(if $(TRACE),--trace "$(TRACE)") $(if $(EPOCHS),--epochs $(EPOCHS)) \
 		$(if $(REQUESTS),--requests "$(REQUESTS)") $(if $(PRICE),--price "$(PRICE)") $(ARGS)
 
 .PHONY: scenario
-scenario: $(READY) ## Show years of a cluster's shares and loans (NAME=starter, default, … or a .toml file; MONTHS=n)
+scenario: $(RUNNABLE) ## Show years of a cluster's shares and loans (NAME=starter, default, … or a .toml file; MONTHS=n)
 	@$(BIN)/python -m rackstream scenario $(if $(NAME),"$(NAME)",--help) $(if $(MONTHS),--months $(MONTHS)) $(ARGS)
 
 .PHONY: up
-up: $(READY) ## Keep a chain, a database, reporters, agents and a gateway up (TRACE=, REQUESTS=, RPC_URL=, DATABASE_URL=)
+up: $(RUNNABLE) ## Keep a chain, a database, reporters, agents and a gateway up (TRACE=, REQUESTS=, RPC_URL=, DATABASE_URL=)
 	@$(BIN)/python -m rackstream up $(if $(TRACE),--trace "$(TRACE)") $(if $(REQUESTS),--requests "$(REQUESTS)") \
 		$(if $(PRICE),--price "$(PRICE)") $(ARGS)
 
 .PHONY: audit
-audit: $(READY) ## Check every report and dollar of `make up` (RPC_URL=, REPORTER=, GATEWAY=, ARGS=--all)
+audit: $(RUNNABLE) ## Check every report and dollar of `make up` (RPC_URL=, REPORTER=, GATEWAY=, ARGS=--all)
 	@RACKSTREAM_CHAIN_ID=$(or $(CHAIN_ID),31337) RACKSTREAM_RPC_URL=$(or $(RPC_URL),http://127.0.0.1:8545) \
 		$(BIN)/python -m rackstream audit --reporter $(or $(REPORTER),http://127.0.0.1:8101) \
 		--gateway $(or $(GATEWAY),http://127.0.0.1:8201) $(ARGS)
@@ -91,14 +93,12 @@ verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, prove or
 	esac
 
 .PHONY: console
-console: $(READY) ## Open the investors' console on the chain of `make up` (RPC_URL=), or on another (NETWORK=)
+console: $(RUNNABLE) ## Open the investors' console on the chain of `make up` (RPC_URL=), or on another (NETWORK=)
 	@$(BIN)/ape console --network $(or $(NETWORK),ethereum:local:$(or $(RPC_URL),http://127.0.0.1:8545)) $(ARGS)
 
 .PHONY: lock
 lock: $(READY) ## Resolve the dependencies in pyproject.toml into requirements.lock, and those of the proofs
-	@scratch=$$(mktemp -d) && trap 'rm -rf "$$scratch"' EXIT && \
-	$(BIN)/python -m venv "$$scratch" && "$$scratch/bin/pip" install --quiet --disable-pip-version-check uv && \
-	compile="$$scratch/bin/uv pip compile --output-file requirements.lock --quiet --universal --python-version 3.11 \
+	@compile="uv pip compile --output-file requirements.lock --quiet --universal --python-version 3.11 \
 		--generate-hashes --no-emit-index-url --no-header --no-python-downloads" && \
 	$$compile pyproject.toml --all-extras --group dev && \
 	cd tests/symbolic && $$compile requirements.in

@@ -2,8 +2,8 @@
 tools.
 
 Run by `make` with whatever Python the machine has (`--python` names another); needs only the
-standard library. What is in place is left alone, so a warm run ends at once. A lock file makes two
-concurrent runs wait for each other.
+standard library. Tools for tests and checks come only with `--development`, and then stay. What is
+in place is left alone, so a warm run ends at once. Concurrent runs wait for each other.
 """
 
 from __future__ import annotations
@@ -12,16 +12,19 @@ import argparse
 import fcntl
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+from scripts._toolchain import packages
+
 ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / ".venv"
 TOOLCHAIN = ROOT / ".toolchain"
 STAMP = TOOLCHAIN / "environment"
+DEVELOPMENT = TOOLCHAIN / "ready"
+"""The Makefile's mark of an environment with the tools for tests and checks."""
 LOG = TOOLCHAIN / "setup.log"
 LOCK_FILE = ROOT / "requirements.lock"
 
@@ -33,7 +36,12 @@ SUPPORTED_WORDS = f"{', '.join(_NAMES[:-1])} or {_NAMES[-1]}"
 CANDIDATES = ("python3", *(f"python{name}" for name in reversed(_NAMES)), "python")
 
 _PROBE = "import sys, venv, ensurepip; print(sys.version_info[0], sys.version_info[1])"
-_PINNED = re.compile(r"^([A-Za-z0-9._-]+)==", re.MULTILINE)
+
+# The large libraries that every run imports, in two halves of about the same size.
+_COMMON_IMPORTS = (
+    "ape.contracts, ape.managers.project, ape_foundry.provider, web3",
+    "aiohttp, alembic.command, fastapi, httpx, matplotlib.figure, psycopg, sqlalchemy.ext.asyncio",
+)
 
 
 def version_of(python: str) -> tuple[int, int] | None:
@@ -79,70 +87,19 @@ def is_usable(python: Path) -> bool:
     return pip.exists() and str(VENV) in pip.read_text().splitlines()[0]
 
 
-def canonical(name: str) -> str:
-    return re.sub(r"[-_.]+", "-", name).lower()
-
-
-def show(text: str) -> None:
-    """One line of progress, in place on a terminal."""
-    if sys.stderr.isatty():
-        width = shutil.get_terminal_size().columns - 1
-        sys.stderr.write(f"\r\x1b[K{text[:width]}")
-        sys.stderr.flush()
-
-
-def install(python: Path) -> None:
-    """Install what is locked, each file held against its hash; the output goes to the log."""
-    locked = {canonical(name) for name in _PINNED.findall(LOCK_FILE.read_text())}
-    command = [
-        str(python), "-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input",
-        "--progress-bar", "off", "--disable-pip-version-check", "--no-compile",
-        "-r", str(LOCK_FILE),
-    ]  # fmt: skip
-    done = 0
-    with LOG.open("w") as log:
-        process = subprocess.Popen(
-            command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        )
-        assert process.stdout is not None
-        for line in process.stdout:
-            log.write(line)
-            if line.startswith(("Collecting ", "Requirement already satisfied")):
-                done += 1
-                bar = "█" * (30 * done // len(locked))
-                show(f"setup: packages {bar:<30} {done}/{len(locked)}")
-            elif line.startswith("Installing collected"):
-                show(f"setup: unpacking {done} packages")
-        status = process.wait()
-    show("")
-    if status != 0:
-        tail = "".join(LOG.read_text().splitlines(keepends=True)[-15:])
-        sys.exit(f"{tail}setup: pip failed; the whole output is in {LOG}")
-    remove_unlocked(python, locked)
-
-
-def remove_unlocked(python: Path, locked: set[str]) -> None:
-    """Uninstall what an earlier lock brought and this one does not have."""
-    pip = [str(python), "-m", "pip", "--disable-pip-version-check"]
-    listing = subprocess.run(
-        [*pip, "list", "--format=freeze"], capture_output=True, text=True, check=True
-    )
-    names = (canonical(line.split("==")[0]) for line in listing.stdout.splitlines())
-    extra = [name for name in names if name not in locked | {"pip", "setuptools", "wheel"}]
-    if extra:
-        subprocess.run([*pip, "uninstall", "--yes", "--quiet", *extra], check=True)
-
-
 def say(text: str) -> None:
     print(f"setup: {text}", file=sys.stderr, flush=True)
 
 
-def ensure_packages(asked: str | None) -> tuple[Path, bool]:
-    """The environment's interpreter, with everything that is locked installed, and whether anything
-    had to be done. Ends the run if `.venv` is a link to another environment.
+def ensure_packages(asked: str | None, is_development: bool) -> tuple[Path, bool]:
+    """The environment's interpreter, with the locked packages installed, and whether anything had
+    to be done. Ends the run if `.venv` is a link to another environment.
     """
     python = VENV / "bin" / "python"
-    wanted = hashlib.sha256(LOCK_FILE.read_bytes() + str(ROOT).encode()).hexdigest()
+    locked = packages.read_lock(LOCK_FILE.read_text())
+    if not is_development:
+        locked = packages.without_development_tools(locked)
+    wanted = hashlib.sha256(("".join(one.text for one in locked) + str(ROOT)).encode()).hexdigest()
     usable = is_usable(python)
     if usable and STAMP.exists() and STAMP.read_text() == wanted:
         return python, False
@@ -153,14 +110,13 @@ def ensure_packages(asked: str | None) -> tuple[Path, bool]:
                 " and would be emptied; remove the link to get an environment here"
             )
         base = find_python(asked)
-        say(f"making .venv with {base} (its packages take a minute or two)")
+        say(f"making .venv with {base}")
         made = subprocess.run([base, "-m", "venv", "--clear", str(VENV)])
         if made.returncode != 0:
             sys.exit(f"setup: {base} -m venv failed; its message is above")
-    else:
-        say("bringing .venv up to requirements.lock")
+    say("installing the packages of requirements.lock")
     STAMP.unlink(missing_ok=True)
-    install(python)
+    packages.install(python, locked, LOG)
     STAMP.write_text(wanted)
     return python, True
 
@@ -173,24 +129,29 @@ def put_sources_on_path(python: Path) -> None:
     ).stdout.strip()  # fmt: skip
     (Path(folder) / "rackstream.pth").write_text(f"{ROOT / 'api'}\n")
     command = python.with_name("rackstream")
-    command.write_text(f'#!/bin/sh\nexec "{python}" -m rackstream "$@"\n')
+    command.write_text(
+        f'#!/bin/sh\nunset PYTHONDONTWRITEBYTECODE\nexec "{python}" -m rackstream "$@"\n'
+    )
     command.chmod(0o755)
 
 
-def compile_packages(python: Path) -> subprocess.Popen[bytes]:
-    """Start compiling all packages' bytecode on every core, which halves each later start.
+def compile_common_imports(python: Path) -> list[subprocess.Popen[bytes]]:
+    """Start importing the common libraries, which writes their bytecode.
 
-    pip would do it on one core, before anything else can begin. A package may ship files that are
-    no valid Python (templates, tests): its own matter, and none of ours.
+    Otherwise each of the processes that start together would compile them. Python compiles the rest
+    when it is first used; most files of the packages never are.
     """
-    command = [str(python), "-m", "compileall", "-q", "-j", "0", str(VENV / "lib")]
-    return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    return [
+        subprocess.Popen([str(python), "-c", f"import {names}"], stderr=subprocess.DEVNULL)
+        for names in _COMMON_IMPORTS
+    ]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Make .venv and .toolchain from the lock files.")
     parser.add_argument("--python", help="the interpreter to make .venv with")
-    asked = parser.parse_args().python or None
+    parser.add_argument("--development", action="store_true", help="also install tests' tools")
+    arguments = parser.parse_args()
     if sys.version_info < (3, 8):
         sys.exit(f"setup: Python {SUPPORTED_WORDS} is needed; this is {sys.version.split()[0]}")
     TOOLCHAIN.mkdir(exist_ok=True)
@@ -201,13 +162,14 @@ def main() -> None:
             say("another run is setting up; waiting for it")
             fcntl.flock(lock, fcntl.LOCK_EX)
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-        python, is_new = ensure_packages(asked)
+        is_development = arguments.development or DEVELOPMENT.exists()
+        python, is_new = ensure_packages(arguments.python or None, is_development)
         put_sources_on_path(python)
-        compiling = compile_packages(python) if is_new else None
-        toolchain = ROOT / "scripts" / "_toolchain" / "toolchain.py"
-        status = subprocess.run([str(python), str(toolchain)], cwd=ROOT).returncode
-        if compiling is not None:
-            compiling.wait()
+        compiling = compile_common_imports(python) if is_new else []
+        toolchain = [str(python), str(ROOT / "scripts" / "_toolchain" / "toolchain.py")]
+        status = subprocess.run(toolchain + ["--development"] * is_development, cwd=ROOT).returncode
+        for process in compiling:
+            process.wait()
         if status != 0:
             sys.exit(1)
 

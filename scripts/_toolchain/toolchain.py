@@ -1,7 +1,8 @@
 """Lay the build tools into `.toolchain/`: node, npm, anvil, forge and solc, from locked packages.
 
 Run by `make` with the environment's own Python; needs nothing but the two lock files. Idempotent:
-a stamp holding the lock's digest tells whether anything has to be done.
+a stamp holding the lock's digest tells whether anything has to be done. The packages that only
+tests use come with `--development`.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ ACTIVATE = """# Puts Python, node, anvil, forge and solc on PATH: `. .toolchain/
 export PATH="{bin}:{venv}:$PATH"
 export SOLCX_BINARY_PATH="{solcx}"
 export ETH_HASH_BACKEND=pysha3
+unset PYTHONDONTWRITEBYTECODE
 """
 
 
@@ -63,9 +65,9 @@ def npm_run(environment: dict[str, str], *arguments: str) -> None:
 
 
 def main() -> None:
-    digest = hashlib.sha256(
-        (ROOT / "package-lock.json").read_bytes() + Path(__file__).read_bytes() + str(ROOT).encode()
-    ).hexdigest()
+    selection = "--include=dev" if "--development" in sys.argv else "--omit=dev"
+    inputs = (ROOT / "package-lock.json").read_text(), Path(__file__).read_text(), str(ROOT)
+    digest = hashlib.sha256("".join((*inputs, selection)).encode()).hexdigest()
     stamp = TOOLCHAIN / "stamp"
     if stamp.exists() and stamp.read_text() == digest:
         return
@@ -79,13 +81,13 @@ def main() -> None:
     npm = wheel / "lib" / "node_modules" / "npm" / "bin" / "npm-cli.js"
     write_executable(BIN / "npm", SOLC_FRONT.format(node=node, front=npm))
     environment = {**os.environ, "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
-    npm_run(environment, "ci")
+    npm_run(environment, "ci", selection)
     for tool in ("anvil", "forge"):
         binary = native_binary(tool)
         if not binary.exists():
             # The lock holds the Linux x86-64 binaries; elsewhere the same version is named.
             package = f"@foundry-rs/{binary.parents[1].name}@{FOUNDRY_VERSION}"
-            npm_run(environment, "install", "--no-save", package)
+            npm_run(environment, "install", "--no-save", selection, package)
         binary.chmod(0o755)
         link(tool, binary)
     solcx = TOOLCHAIN / "solcx"

@@ -103,9 +103,9 @@ def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_
     link.symlink_to(other)
     monkeypatch.setattr(environment, "VENV", link)
     monkeypatch.setattr(environment, "STAMP", tmp_path / "stamp")
-    monkeypatch.setattr(environment, "install", lambda _: None)
+    monkeypatch.setattr(environment.packages, "install", lambda *_: None)
     with pytest.raises(SystemExit, match=f"{link} is a link to {other}.*remove the link"):
-        environment.ensure_packages(sys.executable)
+        environment.ensure_packages(sys.executable, is_development=False)
     assert sorted(other.rglob("*")) == before
 
 
