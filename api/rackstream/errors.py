@@ -53,6 +53,7 @@
         ├── EventsUnavailable      the node does not serve the events of a block
         ├── ChainTimeout           the node did not respond in time
         ├── ChainBehind            the node is too many blocks behind others
+        ├── BlockMissing           the node does not have a block yet that was seen before
         ├── StoreUnavailable       the database cannot be reached
         │   └── DatabaseReadOnly   the server rejects writes
         ├── Busy                   the limit of concurrent expensive requests is reached
@@ -579,9 +580,10 @@ class ContractReverted(ChainError):
 
     code = "contract-reverted"
 
-    def __init__(self, name: str, arguments: Mapping[str, object]) -> None:
+    def __init__(self, name: str, arguments: Mapping[str, object], cause: str = "") -> None:
         listed = ", ".join(f"{key}={value}" for key, value in arguments.items())
-        super().__init__(f"reverted with {name}({listed})", value=dict(arguments))
+        because = f": {cause}" if cause else ""
+        super().__init__(f"reverted with {name}({listed}){because}", value=dict(arguments))
         self.name = name
         self.arguments = dict(arguments)
 

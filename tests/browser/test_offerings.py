@@ -55,10 +55,13 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     assert not wallet.sent()
 
     borrowing.scenario.give_usd(holder, 25 * PRICE)
+    wallet.late_answers = 2
     await place.locator("input").fill("25")
     await place.locator("input").press("Enter")
     await expect(place.locator(".note")).to_contain_text("You subscribed 25 shares.")
     assert [one["to"] for one in wallet.sent()] == [coin.address, raised.offering.address]
+    # The second signature waited until the wallet's node had the approval.
+    assert [method for method, _ in wallet.requests[-4:-1]] == ["eth_blockNumber"] * 3
     assert raised.offering.subscriptionOf(1, holder).shares == 25
     # The page shows the state after it.
     await expect(page.locator(".raised")).to_contain_text("$2,500.00 subscribed")

@@ -122,8 +122,8 @@ async def test_examine__nothing_wrong__nothing_bad_and_every_step_told(plan: Pla
     findings = [finding async for finding in examine(plan)]
     assert [finding for finding in findings if finding.verdict is BAD] == []
     assert {finding.subject for finding in findings} == {
-        "node", "contracts", "events", "signing", "reporter", "disputes", "balance", "clock",
-        "keys", "port", "database", "peers", "gpus", "rules",
+        "node", "contracts", "events", "blocks", "signing", "reporter", "disputes", "balance",
+        "clock", "keys", "port", "database", "peers", "gpus", "rules",
     }  # fmt: skip
 
 

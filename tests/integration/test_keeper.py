@@ -11,10 +11,10 @@ import pytest_asyncio
 
 from rackstream.chain import deployments
 from rackstream.chain.abi import encode
+from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, Waterfall, X402Settler
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.keeper.tasks import SETTLED_BLOCKS
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.dev_accounts import Account
@@ -99,7 +99,7 @@ class Keepers:
         self._send(coin, "mint(address,uint256)", pay_to, 1)
         self._send(settler.address, "sweep(uint32,address)", CLUSTER, gateway)
         self._send(coin, "mint(address,uint256)", pay_to, amount_usd6)
-        rpc(self.world.anvil.port, "anvil_mine", hex(SETTLED_BLOCKS))
+        rpc(self.world.anvil.port, "anvil_mine", hex(SETTLED.min_blocks))
         # Empty blocks have made gas free.
         rpc(self.world.anvil.port, "anvil_setNextBlockBaseFeePerGas", hex(10**9))
 
@@ -123,7 +123,7 @@ class Keepers:
         self._send(share.address, pledge, taker, units, until, sender=owner)
         assign = "assignIncome(address,uint256,address)"
         self._send(share.address, assign, taker, units, taker, sender=owner)
-        rpc(port, "anvil_mine", hex(SETTLED_BLOCKS))
+        rpc(port, "anvil_mine", hex(SETTLED.min_blocks))
         rpc(port, "anvil_setNextBlockBaseFeePerGas", hex(10**9))
 
         async def assigned():

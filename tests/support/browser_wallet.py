@@ -28,6 +28,8 @@ class BrowserWallet:
     requests: list[tuple[str, Any]] = field(default_factory=list)
     before_sending: Callable[[], None] | None = None
     """Runs between a signature and the transaction's block."""
+    late_answers: int = 0
+    """How often its node still reports the block before the newest."""
 
     def answer(self, method: str, parameters: Any) -> dict[str, Any]:
         """The result or error of a request, for `tests/browser/wallet.js`."""
@@ -47,6 +49,9 @@ class BrowserWallet:
             case "wallet_switchEthereumChain":
                 self.chain_id = int(parameters[0]["chainId"], 16)
                 return None
+            case "eth_blockNumber" if self.late_answers:
+                self.late_answers -= 1
+                return hex(int(networks.active_provider.make_request(method, []), 16) - 1)
             case "wallet_watchAsset":
                 return True
             case "eth_sendTransaction" if self.before_sending is not None:

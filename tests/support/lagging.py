@@ -1,13 +1,14 @@
-"""A relay's behaviour that makes a node look like a provider whose nodes lag."""
+"""Relays that make a node look like a provider whose nodes lag or forget."""
 
 from __future__ import annotations
 
 import itertools
 import json
 from collections.abc import Iterable
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
-from tests.support.relay import Forward, Message
+from tests.support.relay import Forward, Message, Relay, honest
 
 # The position of the block among the parameters of a request.
 _BLOCK_AT = {
@@ -18,6 +19,26 @@ _BLOCK_AT = {
     "eth_getCode": 1,
     "eth_getTransactionCount": 1,
 }
+
+
+@asynccontextmanager
+async def relayed(port, behaviour=honest):
+    """A relay to the node at `port`."""
+    relay = Relay(port)
+    relay.behaviour = behaviour
+    await relay.start()
+    try:
+        yield relay
+    finally:
+        await relay.close()
+
+
+async def forgetting(request: Message, forward: Forward) -> Message:
+    """A node that has blocks and events, but finds no transaction by its hash."""
+    response = await forward(request)
+    if b"eth_getTransactionReceipt" in request.body:
+        return response.with_body(b'{"jsonrpc":"2.0","id":1,"result":null}')
+    return response
 
 
 class Lagging:

@@ -9,7 +9,7 @@ import structlog
 
 from rackstream.access.grants import grants_in
 from rackstream.access.hook_runner import HookRunner
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import ClusterRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.domain.leases.gpu_lease import GpuLease
@@ -32,7 +32,7 @@ class AccessWatch:
         *,
         cluster_id: ClusterId,
         uuids: Sequence[str],
-        confirmations: int,
+        confirmations: int | None,
     ) -> None:
         self._client = client
         self._reader = LeaseReader(client, deployment)
@@ -58,7 +58,8 @@ class AccessWatch:
 
     async def _read(self) -> None:
         await self._client.check()
-        block = max((await self._client.block()).number - self._confirmations, 0)
+        depth = await depth_of(self._client, self._confirmations)
+        block = max((await self._client.block()).number - depth, 0)
         if block < self._block:
             # To such a node, a lease may have its previous holder, or not exist.
             raise ChainBehind(self._client.node.host, self._block - block, 0)

@@ -62,7 +62,7 @@ class PayersReader(EventReader):
 
         Raises Unavailable or ChainError.
         """
-        tx_receipt = await self._tx_receipt(allocated)
+        tx_receipt = await self._client.receipt_of(allocated.log)
         events = self._payments.decode_logs(tx_receipt.logs)
         before = [one for one in events if position_of(one) < position_of(allocated)]
         try:

@@ -111,7 +111,7 @@ class PaymentTracer(TraceReader):
         due = Fraction(receipt.charge_usd6)
         if root is not None and due:
             for event in await self._collections(trace, root):
-                tx_receipt = await self._tx_receipt(event)
+                tx_receipt = await self._client.receipt_of(event.log)
                 collected = await self._collected_parts(event, tx_receipt)
                 work = await self._work(receipt, {one.work for one in collected})
                 paid = _paid(due, receipt.payer, receipt.key, collected, work)
@@ -247,7 +247,7 @@ class PaymentTracer(TraceReader):
             if not later:
                 trace.add_part(Part(Place.DEFERRED, income))
                 return
-            received = self._received(await self._tx_receipt(later[0]), cluster_id, root)
+            received = self._received(await self._client.receipt_of(later[0].log), cluster_id, root)
             outcome = next(one for one in received if position_of(one) > position_of(later[0]))
             sent = later[0].fields["amountUsd6"]
         arrived = income * Fraction(outcome.fields["amountUsd6"], sent)

@@ -104,7 +104,7 @@ class X402PaymentTracer(TraceReader):
             nonce = Digest(event.fields["nonce"])
             one = Authorization(receipt.payer, pay_to, receipt.promised_usd6, 0, 0, nonce)
             if one.receipt_id == receipt.id:
-                tx_receipt = await self._tx_receipt(event)
+                tx_receipt = await self._client.receipt_of(event.log)
                 if self._stablecoin.has_moved(tx_receipt.logs, one):
                     return event, one, tx_receipt
         return None
@@ -139,7 +139,7 @@ class X402PaymentTracer(TraceReader):
             trace.add_part(Part(Place.PENDING, value))
             return None
         (closing,) = closings
-        tx_receipt, total = await self._tx_receipt(closing), ahead.fields["settledUsd6"]
+        tx_receipt, total = await self._client.receipt_of(closing.log), ahead.fields["settledUsd6"]
         if closing.name == "Allocated":
             await self._add_step(trace, Event.ALLOCATED, closing, value, total)
             return await self._split(trace, settled, closing, tx_receipt, value)
@@ -225,4 +225,4 @@ class X402PaymentTracer(TraceReader):
             return None
         await self._add_step(trace, Event.SWEPT, later[0], value, later[0].fields["amountUsd6"])
         reference = Digest(address_word(pay_to))
-        return Spent(later[0], reference, await self._tx_receipt(later[0]), value)
+        return Spent(later[0], reference, await self._client.receipt_of(later[0].log), value)

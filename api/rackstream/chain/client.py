@@ -9,7 +9,7 @@
   Base returns receipts before their block is sealed, and a load balancer's nodes lag.
 - Events are requested in ranges that the node accepts, from nodes that have them (`log_reader`).
 - `check` examines all nodes. It excludes nodes of another chain and nodes that are more than
-  `MAX_BLOCKS_BEHIND` blocks behind the best one, and includes recovered nodes again.
+  `MAX_LAG` behind the best one, and includes recovered nodes again.
 """
 
 from __future__ import annotations
@@ -21,6 +21,14 @@ from contextlib import suppress
 from typing import Any, Final
 
 from rackstream.chain.abi import encode
+from rackstream.chain.block_time import (
+    CONFIRMED,
+    MAX_LAG,
+    MIN_SAMPLE_BLOCKS,
+    SAMPLE_BLOCKS,
+    BlockTime,
+    Span,
+)
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log
 from rackstream.chain.node import Node, Result, integer
@@ -46,11 +54,8 @@ from rackstream.types import LOCAL_CHAIN_ID, Address
 ATTEMPTS = 3
 DEFAULT_TIMEOUT_SECONDS = 10.0
 
-MAX_BLOCKS_BEHIND = 10
-"""Nodes further behind the best one are not used. The limit is lower than the number of
-confirmations that services wait for on public chains, so that switching nodes does not look like a
-reorganisation.
-"""
+_MEASURE_SECONDS: Final = 600.0
+"""Between two measurements of the block time, which an upgrade of the chain can change."""
 
 PINNED_SECONDS: Final = 120.0
 """How long after a receipt the client names the block of each read, which costs a second request.
@@ -106,6 +111,8 @@ class ChainClient:
         self._newest_seen = -1
         self._receipt_block = -1
         self._pinned_until = 0.0
+        self._block_time = BlockTime()
+        self._measure_at = 0.0
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
@@ -130,6 +137,21 @@ class ChainClient:
         if which == "latest":
             self._newest_seen = max(self._newest_seen, block.number)
         return block
+
+    async def block_time(self) -> BlockTime:
+        """The chain's block time, measured over its newest blocks."""
+        if self.chain_id != LOCAL_CHAIN_ID and time.monotonic() >= self._measure_at:
+            newest = await self.block()
+            # The genesis block's time is arbitrary.
+            first = max(newest.number - SAMPLE_BLOCKS, 1)
+            if newest.number - first >= MIN_SAMPLE_BLOCKS:
+                self._block_time = BlockTime.between(await self.block(first), newest)
+                self._measure_at = time.monotonic() + _MEASURE_SECONDS
+        return self._block_time
+
+    async def blocks_in(self, span: Span) -> int:
+        """The number of this chain's blocks in a duration."""
+        return (await self.block_time()).blocks_in(span)
 
     async def code_at(self, address: Address) -> bytes:
         """The code at an address; empty if it is not a contract."""
@@ -258,11 +280,14 @@ class ChainClient:
                 return tx_hash
             raise
 
-    async def receipt(self, tx_hash: bytes) -> Receipt | None:
+    async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
         """The receipt of a mined transaction; None while it is not mined or only preconfirmed.
 
         Waits until the receipt's block exists; raises BlockMissing if that takes over 15 seconds.
         Later reads of this client see that block or a newer one.
+
+        Set `is_expected` if another response suggests that the transaction is mined. The client
+        then waits as long before it believes a node without the receipt, which may lag.
         """
 
         async def ask(node: Node) -> Receipt | None:
@@ -275,9 +300,34 @@ class ChainClient:
             return found
 
         receipt = await self._outwait_lag(ask)
+        for pause in _LAG_PAUSES if is_expected and self._may_lag else ():
+            if receipt is not None:
+                break
+            await asyncio.sleep(pause)
+            receipt = await self._outwait_lag(ask)
         if receipt is not None and receipt.block_number > self._receipt_block:
             self._receipt_block = receipt.block_number
             self._pinned_until = time.monotonic() + PINNED_SECONDS
+        return receipt
+
+    async def receipt_of(self, log: Log) -> Receipt:
+        """The receipt of the transaction that emitted an event.
+
+        Raises ChainUnavailable if the node does not have the transaction or has it in another
+        block: a reorganisation removed the event's block, or the node lags or lacks history.
+        """
+        receipt = await self.receipt(log.tx_hash, is_expected=True)
+        if receipt is None:
+            raise ChainUnavailable(
+                self.node.url,
+                f"it does not have transaction {to_hex(log.tx_hash)} of block {log.block_number};"
+                " if that block is old, use a node that indexes all transactions",
+            )
+        # In another block the logs have other positions, so their order could not be determined.
+        if receipt.block_hash != log.block_hash:
+            raise ChainUnavailable(
+                self.node.url, f"it now has transaction {to_hex(log.tx_hash)} in another block"
+            )
         return receipt
 
     async def wait_for_receipt(self, tx_hash: bytes, seconds: float) -> Receipt | None:
@@ -416,14 +466,14 @@ class ChainClient:
         """
         answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
         best = max((one for one in answers if isinstance(one, int)), default=-1)
+        limit = MAX_LAG.min_blocks
+        if any(isinstance(one, int) and best - one > limit for one in answers):
+            with suppress(RackstreamError):
+                limit = await self.blocks_in(MAX_LAG)
         for node, number in zip(self.nodes, answers, strict=True):
             if isinstance(number, int):
                 behind = best - number
-                node.failure = (
-                    ChainBehind(node.host, behind, MAX_BLOCKS_BEHIND)
-                    if behind > MAX_BLOCKS_BEHIND
-                    else None
-                )
+                node.failure = ChainBehind(node.host, behind, limit) if behind > limit else None
         self._report_switch()
         if best < 0:
             # Not `node.failure`: a request that succeeded meanwhile has cleared it.
@@ -443,6 +493,13 @@ class ChainClient:
         before, self._reported = self._reported, self.node
         if before is not self._reported and self._on_switch is not None:
             self._on_switch(before, self._reported)
+
+
+async def depth_of(client: ChainClient, confirmations: int | None) -> int:
+    """The blocks after a transaction's block until it counts. `confirmations` is the service's
+    setting; without it, they last as long as CONFIRMED.
+    """
+    return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
 
 
 async def _newest_block(node: Node) -> int | RackstreamError:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import word
-from rackstream.errors import Busy, ChainError
+from rackstream.errors import Busy, ChainError, ContractReverted
 from rackstream.types import Address, Digest
 
 _IS_VALID_SIGNATURE: Final = bytes.fromhex("1626ba7e")
@@ -18,6 +19,38 @@ _MAX_GAS: Final = 1_000_000
 
 _MAX_ASKED: Final = 8
 """Contracts that are asked at a time."""
+
+_DELEGATION: Final = bytes.fromhex("ef0100")
+"""The code of an account with a delegation (EIP-7702) is this prefix and the delegate's address."""
+
+
+async def delegate_of(client: ChainClient, account: Address) -> Address | None:
+    """The contract whose code an account runs by EIP-7702; None for other accounts."""
+    code = await client.code_at(account)
+    if not code.startswith(_DELEGATION):
+        return None
+    return parse_address(to_hex(code.removeprefix(_DELEGATION)), "delegate")
+
+
+async def with_delegation(
+    client: ChainClient, signer: Address, refusal: ContractReverted
+) -> ContractReverted:
+    """`refusal`, with its cause if it refuses the signature of an account with a delegation.
+
+    USDC, IdentityRegistry and HolderDesk ask every account that has code (ERC-1271), even if its
+    own key has signed.
+    """
+    is_signature = refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
+    is_signature |= "invalid signature" in refusal.message
+    if not is_signature or (delegate := await delegate_of(client, signer)) is None:
+        return refusal
+    return ContractReverted(
+        refusal.name,
+        refusal.arguments,
+        f"{signer} has delegated to the contract {delegate} (EIP-7702), which now decides on its"
+        " signatures and does not accept this one. Sign with the wallet that made the delegation,"
+        " remove the delegation, or use another account",
+    )
 
 
 class ContractAccounts:

@@ -1,4 +1,4 @@
-"""Reads past events in windows of blocks, with their block times and transaction receipts."""
+"""Reads past events in windows of blocks, with their block times."""
 
 from __future__ import annotations
 
@@ -8,9 +8,6 @@ from typing import Final
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
-from rackstream.chain.views import Receipt
-from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ChainUnavailable
 
 YIELD_INTERVAL: Final = 200
 """After decoding this number of events, about 10 ms, the event loop can run other tasks."""
@@ -84,23 +81,3 @@ class EventReader:
         if block not in self._times:
             self._times[block] = (await self._client.block(block)).time
         return self._times[block]
-
-    async def _tx_receipt(self, event: DecodedEvent) -> Receipt:
-        """The receipt of the transaction that emitted an event.
-
-        Raises ChainUnavailable if the node does not have the transaction or has it in another
-        block: a reorganisation removed the event's block, or the client switched to another node
-        that is behind.
-        """
-        tx_receipt = await self._client.receipt(event.log.tx_hash)
-        if tx_receipt is None:
-            raise ChainUnavailable(
-                self._client.node.url, f"it no longer has transaction {to_hex(event.log.tx_hash)}"
-            )
-        # In another block the logs have other positions, so their order could not be determined.
-        if tx_receipt.block_hash != event.log.block_hash:
-            raise ChainUnavailable(
-                self._client.node.url,
-                f"it now has transaction {to_hex(event.log.tx_hash)} in another block",
-            )
-        return tx_receipt

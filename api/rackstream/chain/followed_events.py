@@ -6,15 +6,11 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
+from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import Contract, DecodedEvent
 
 _STEP_BLOCKS: Final = 2_000
 """Read before the progress is kept, so that a failure does not start the search again."""
-
-_SETTLED_BLOCKS: Final = 64
-"""The events of younger blocks are read again each time: a reorganisation can remove them, and a
-node that is behind does not have all of them.
-"""
 
 
 class FollowedEvents:
@@ -51,7 +47,7 @@ class FollowedEvents:
             ):
                 self._next, self._last_hash = self._start, None
                 self._events, self._times = [], {}
-            settled = min(block, newest - _SETTLED_BLOCKS)
+            settled = min(block, newest - await client.blocks_in(SETTLED))
             while self._next <= settled:
                 last = min(self._next + _STEP_BLOCKS - 1, settled)
                 last_hash = (await client.block(last)).hash

@@ -9,6 +9,7 @@ import secrets
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_accounts import with_delegation
 from rackstream.chain.contracts import InferencePayments, Stablecoin
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.chain.views import PayerAccount, Receipt
@@ -83,16 +84,19 @@ class Wallet:
         self, authorization: DepositAuthorization, signature: Signature
     ) -> Receipt:
         """Submit somebody's signed deposit. Raises ContractReverted, or the node's errors."""
-        return await self._act(
-            "depositWithAuthorization",
-            authorization.owner,
-            authorization.payer,
-            authorization.amount_usd6,
-            authorization.valid_after,
-            authorization.valid_before,
-            authorization.salt,
-            signature,
-        )
+        try:
+            return await self._act(
+                "depositWithAuthorization",
+                authorization.owner,
+                authorization.payer,
+                authorization.amount_usd6,
+                authorization.valid_after,
+                authorization.valid_before,
+                authorization.salt,
+                signature,
+            )
+        except ContractReverted as refusal:
+            raise await with_delegation(self._client, authorization.owner, refusal) from None
 
     # -- session keys -----------------------------------------------------------------------------
 
@@ -176,7 +180,8 @@ class Wallet:
     async def _mined(self, tx_hash: bytes) -> Receipt:
         receipt = await self._client.wait_for_receipt(tx_hash, MINED_SECONDS)
         if receipt is None:
-            raise ChainTimeout("the transaction", MINED_SECONDS)
+            # It may still be mined: with its hash, the payer can look before paying again.
+            raise ChainTimeout(f"transaction 0x{tx_hash.hex()}", MINED_SECONDS)
         if not receipt.succeeded:
             raise ContractReverted("Unknown", {"transaction": "0x" + tx_hash.hex()})
         return receipt

@@ -106,6 +106,7 @@ def _check() -> int:
         x402_least_usd6=settings.x402_least_usd6,
         coin_usd=settings.coin_price_usd,
         credit_usd6=settings.credit_usd6,
+        confirmations=settings.depth,
     )
     return asyncio.run(findings.report(checks.examine(plan)))
 

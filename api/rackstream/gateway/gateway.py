@@ -99,7 +99,7 @@ class GatewayConfig:
     database_url: str
     clock: Clock
     poll_seconds: float
-    confirmations: int
+    confirmations: int | None
     max_fee_per_gas: int
     collect_seconds: float
     collect_within_seconds: int

@@ -61,7 +61,7 @@ class ChainIndex:
         client: ChainClient,
         load_deployment: Callable[[], Deployment],
         *,
-        depth: int,
+        depth: int | None,
         poll_seconds: float,
         on_failure: Callable[[BaseException], None] = lambda _: None,
     ) -> None:

@@ -20,7 +20,7 @@ from typing import Final
 
 import structlog
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
@@ -63,7 +63,7 @@ class ChainIndexer:
         load_deployment: Callable[[], Deployment],
         store: ChainIndexStore,
         *,
-        depth: int,
+        depth: int | None,
         on_batch: Callable[[IndexBatch], None] = lambda _: None,
     ) -> None:
         self._client = client
@@ -88,7 +88,7 @@ class ChainIndexer:
     async def find_target(self) -> int:
         """Find the newest final block. Returns the number of the newest one of all."""
         newest = await self._client.block()
-        self._target = newest.number - self._depth
+        self._target = newest.number - await depth_of(self._client, self._depth)
         return newest.number
 
     async def observe(self) -> None:

@@ -23,6 +23,7 @@ import structlog
 
 from rackstream.audit.expired_pledges import ExpiredPledge, ExpiredPledgeFinder
 from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
+from rackstream.chain.block_time import SETTLED, Span
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, MetricsOracle, Waterfall
 from rackstream.chain.deployments import Deployment
@@ -39,17 +40,14 @@ _log = structlog.get_logger(__name__)
 MAX_EPOCHS: Final = 48
 """Finalised in one transaction: about 20,000 gas each."""
 
-LOOKBACK_BLOCKS: Final = 50_000
-"""Searched for a cluster's last distribution after a start: more than a day of blocks of 2 s."""
+LOOKBACK: Final = Span(100_000, 1)
+"""Searched for a cluster's last distribution after a start: more than a day."""
 
 REPORTERS_SECONDS: Final = 600
 """Reporters finalise figures in turns; a keeper waits that long for them."""
 
 SEARCH_SECONDS: Final = 600
 """Between two searches of events: one takes a few calls for each cluster, gateway and pledge."""
-
-SETTLED_BLOCKS: Final = 64
-"""Younger events are not read yet, because a reorganisation can remove them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +169,7 @@ class TaskFinder:
     async def _distributed_at(self, cluster_id: ClusterId) -> int:
         """When a cluster's income was last distributed; the start of the search if it was not."""
         newest = await self._client.block()
-        first = max(newest.number - LOOKBACK_BLOCKS, 0)
+        first = max(newest.number - await self._client.blocks_in(LOOKBACK), 0)
         found = self._client.past_logs(
             addresses=[self._waterfall.address],
             topics=[
@@ -200,8 +198,10 @@ class TaskFinder:
         """
         newest = await self._client.block()
         if newest.time >= self._searched_at + SEARCH_SECONDS:
+            settled = newest.number - await self._client.blocks_in(SETTLED)
+            await self._stuck_payments.follow(settled)
             self._stuck = await self._find_stuck(newest)
-            await self._expired_pledges.follow(newest.number - SETTLED_BLOCKS)
+            await self._expired_pledges.follow(settled)
             self._expired = await self._expired_pledges.find(newest.time)
             await self._finance.search(await self._clusters(), newest)
             self._searched_at = newest.time
@@ -228,7 +228,6 @@ class TaskFinder:
 
     async def _find_stuck(self, newest: Block) -> list[StuckPayment]:
         """The stuck payments of all clusters, without those whose gateway has time to report."""
-        await self._stuck_payments.follow(newest.number - SETTLED_BLOCKS)
         found = []
         for cluster_id in await self._clusters():
             of_cluster = await self._stuck_payments.find(cluster_id)

@@ -103,6 +103,7 @@ def _check() -> int:
             schedule=settings.rule_schedule(),
             uses_chain_clock=settings.clock is ClockKind.CHAIN,
             max_fee_per_gas=settings.max_fee_per_gas,
+            confirmations=settings.depth,
         )
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)

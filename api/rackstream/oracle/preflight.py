@@ -73,6 +73,7 @@ class Plan:
     schedule: RuleSchedule
     uses_chain_clock: bool
     max_fee_per_gas: int
+    confirmations: int | None = None
 
     @property
     def account(self) -> Address:
@@ -131,6 +132,7 @@ async def _on_chain(plan: Plan, client: ChainClient) -> AsyncIterator[Finding]:
     except RackstreamError as error:
         yield bad("contracts", error.message)
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
+        "blocks": lambda: chain.blocks(client, plan.confirmations, _PREFIX),
         "signing": lambda: chain.signing(oracle, oracle_domain(plan.chain_id, oracle.address)),
         "reporter": lambda: _registration(oracle, plan.account),
         "disputes": lambda: _dispute_window(oracle),

@@ -93,7 +93,7 @@ class ReporterConfig:
     uses_chain_clock: bool
     poll_seconds: float
     peer_timeout_seconds: float
-    confirmations: int
+    confirmations: int | None
     max_fee_per_gas: int
 
 

@@ -162,16 +162,16 @@ class FinalitySettings(ServiceEnvironment):
     """The chain's id."""
 
     confirmations: int | None = Field(None, ge=0, le=1_000)
-    """Blocks after a transaction's block until it counts. Default: 0 on the local chain, 12 on
-    others.
+    """Blocks after a transaction's block until it counts. Default: 0 on the local chain; on
+    others the blocks of 24 seconds, and at least 12.
     """
 
     @property
-    def depth(self) -> int:
-        """Blocks after a transaction's block until it counts."""
-        if self.confirmations is not None:
-            return self.confirmations
-        return 0 if self.chain_id == LOCAL_CHAIN_ID else 12
+    def depth(self) -> int | None:
+        """Blocks after a transaction's block until it counts; None if the block time decides."""
+        if self.confirmations is None and self.chain_id == LOCAL_CHAIN_ID:
+            return 0
+        return self.confirmations
 
 
 class BookkeepingSettings(ServiceSettings, FinalitySettings):

@@ -33,7 +33,7 @@ def create_app(
     deployment: Deployment,
     clock: Clock,
     *,
-    depth: int,
+    depth: int | None,
     cache_seconds: float,
     max_streams: int = 200,
     stopping: asyncio.Event | None = None,

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Collection, Coroutine
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, MetricsOracle, Waterfall
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import (
@@ -118,7 +118,7 @@ class ChainReader:
         client: ChainClient,
         deployment: Deployment,
         *,
-        depth: int,
+        depth: int | None,
         cache_seconds: float,
         held: HeldClusters | None = None,
     ) -> None:
@@ -158,7 +158,10 @@ class ChainReader:
 
     async def _read_latest(self) -> BlockReader:
         newest = await self._client.block()
-        number = max(newest.number - self._depth, min(self._deployed_at, newest.number))
+        number = max(
+            newest.number - await depth_of(self._client, self._depth),
+            min(self._deployed_at, newest.number),
+        )
         block = newest if number == newest.number else await self._client.block(number)
         if self._last is not None:
             if self._last.block == block:

@@ -151,7 +151,7 @@ def test_examine__correct_setup__reports_every_step_and_no_problem(plan: Plan, s
     findings = everything(plan)
     assert [finding for finding in findings if finding.verdict is BAD] == []
     assert {finding.subject for finding in findings} == {
-        "account", "node", "contracts", "events", "signing", "balance", "gas", "clock",
+        "account", "node", "contracts", "events", "blocks", "signing", "balance", "gas", "clock",
         "stablecoin", "inflow", "refunds", "port", "database", "fleet", "cluster", "quote", "x402",
         "server",
     }  # fmt: skip
@@ -510,3 +510,12 @@ def test_main__problem_found__exits_with_1(environment: Mapping[str, str]) -> No
     status, said = run(environment, RACKSTREAM_GATEWAY_FLEET="/nowhere.json")
     assert status == 1
     assert said.splitlines()[-1] == "1 to be solved before the start"
+
+
+def test_refunds__account_with_a_delegation__names_it(plan, shop):
+    rpc(shop.anvil.port, "anvil_setCode", POOR.address, "0xef0100" + GUARDIAN.address[2:])
+
+    words = told(replace(plan, account=POOR.address), NOTED, "refunds")
+
+    rpc(shop.anvil.port, "anvil_setCode", POOR.address, "0x")
+    assert f"delegated to {GUARDIAN.address} (EIP-7702)" in words

@@ -20,11 +20,12 @@ from rackstream.domain.payments.x402 import Offer, Payment
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import TypedMessage
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import PaymentRefused
+from rackstream.errors import ChainUnavailable, PaymentRefused
 from rackstream.store.database import Database
 from rackstream.store.journal import JournalEntry, StoredReceipt
 from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
+from tests.support.lagging import forgetting, relayed
 from tests.support.market import GATEWAY, MOST, PAYER, USDC, Cashier, Market
 
 RECEIPT = keccak256(b"receipt")
@@ -550,3 +551,25 @@ async def test_facilitate__other_offer_than_settled__is_rejected(
     with pytest.raises(PaymentRefused) as refused:
         await cashier.exact.facilitate(replace(payment, accepted=other), other)
     assert refused.value.reason == "invalid_payment_requirements"
+
+
+async def test_accept__payers_delegate_refuses_its_key__names_the_delegation(
+    market, cashier, payment
+):
+    market.node.rpc("anvil_setCode", PAYER.address, "0xef0100" + market.settler[2:])
+    try:
+        with pytest.raises(PaymentRefused, match=r"delegated to .*EIP-7702") as refused:
+            await cashier.exact.accept(payment, cashier.offer)
+    finally:
+        market.node.rpc("anvil_setCode", PAYER.address, "0x")
+    assert refused.value.reason == "invalid_exact_evm_payload_signature"
+
+
+async def test_accept__settled_by_another_and_node_lacks_the_receipt__is_not_refused(
+    market, cashier, payment
+):
+    bring(market, cashier, payment)
+    async with relayed(market.node.port, forgetting) as relay:
+        cashier.client.nodes[0].url = relay.url
+        with pytest.raises(ChainUnavailable, match="does not have transaction"):
+            await cashier.exact.accept(payment, cashier.offer)

@@ -8,7 +8,8 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from rackstream.chain.client import MAX_BLOCKS_BEHIND, ChainClient
+from rackstream.chain.block_time import MAX_LAG
+from rackstream.chain.client import ChainClient
 from rackstream.chain.node import Node as AskedNode
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.domain.signing.hashing import keccak256
@@ -148,7 +149,7 @@ async def test_check__first_node_on_another_chain__is_not_used(node: Node, secon
 async def test_check__first_node_behind__is_excluded_above_the_limit(
     pair: Pair, second: Node, blocks: int, is_left_out: bool
 ) -> None:
-    second.rpc("anvil_mine", hex(MAX_BLOCKS_BEHIND - 3 + blocks))
+    second.rpc("anvil_mine", hex(MAX_LAG.min_blocks - 3 + blocks))
     await pair.client.check()
     assert isinstance(pair.client.nodes[0].failure, ChainBehind) == is_left_out
     assert (await pair.responding_node() != 0) == is_left_out

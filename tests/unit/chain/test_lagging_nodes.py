@@ -11,9 +11,8 @@ from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
 from rackstream.errors import BlockMissing
 from rackstream.types import Address
-from tests.support.lagging import Lagging
+from tests.support.lagging import Lagging, relayed
 from tests.support.own_node import Node
-from tests.support.relay import Relay
 
 CHAIN_ID = 84532
 SENDER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")
@@ -48,10 +47,8 @@ def tx_hash(paid):
 
 @pytest.fixture
 async def relay(paid):
-    relay = Relay(paid[0].port)
-    await relay.start()
-    yield relay
-    await relay.close()
+    async with relayed(paid[0].port) as relay:
+        yield relay
 
 
 @pytest.fixture(params=[ChainClient, BatchingClient])
@@ -81,6 +78,14 @@ async def test_receipt__block_never_comes__names_the_block(client, relay, tx_has
 
     with pytest.raises(BlockMissing, match="does not have block 2 yet"):
         await client.receipt(tx_hash)
+
+
+async def test_receipt__expected__outwaits_nodes_without_it(client, relay, tx_hash):
+    relay.behaviour = Lagging([1] * 4)
+
+    assert await client.receipt(tx_hash) is None
+    assert (await client.receipt(tx_hash, is_expected=True)).block_number == 2
+    assert await client.receipt(bytes(32), is_expected=True) is None
 
 
 async def test_wait_for_receipt__nodes_fail_meanwhile__returns_it(client, relay, tx_hash):

@@ -71,7 +71,7 @@ class Node:
     async def nonce_of(self, account: Address) -> int:
         return self.nonces_before.get(account, self.nonce)
 
-    async def receipt(self, tx_hash: bytes) -> Receipt | None:
+    async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
         return self.receipts.get(tx_hash)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
@@ -151,6 +151,7 @@ class Watch:
 
     def __init__(self, node: Node) -> None:
         self._node = node
+        self.client = node
         self.client = node
         self.oracle = SimpleNamespace(
             address=ORACLE,

@@ -71,6 +71,7 @@ class Plan:
     x402_least_usd6: int | None
     coin_usd: int
     credit_usd6: int
+    confirmations: int | None = None
 
 
 async def examine(plan: Plan) -> AsyncIterator[Finding]:
@@ -117,6 +118,7 @@ async def _on_chain(plan: Plan, client: ChainClient) -> AsyncIterator[Finding]:
         yield bad("contracts", error.message)
     domain = payments_domain(plan.chain_id, payments.address)
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
+        "blocks": lambda: chain.blocks(client, plan.confirmations, _PREFIX),
         "signing": lambda: chain.signing(payments, domain),
         "balance": lambda: _balance(plan, client),
         "gas": lambda: _gas(plan, client),

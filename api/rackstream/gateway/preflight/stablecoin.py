@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_accounts import delegate_of
 from rackstream.chain.contracts import InferencePayments, Stablecoin, Waterfall, X402Settler
 from rackstream.chain.deployments import Deployment
 from rackstream.errors import ContractReverted, RackstreamError, UndecodableAnswer
@@ -117,6 +118,12 @@ class Dollars:
         """Check the balance for refunds of externally settled payments."""
         own = await self._coin.balance_of(self._account)
         text = f"the gateway has {_dollars(own)} for refunds of at most {_dollars(day_usd6)} a day"
+        if (delegate := await delegate_of(self._client, self._account)) is not None:
+            return noted(
+                "refunds",
+                f"{text}, but its account has delegated to {delegate} (EIP-7702): refunds fail"
+                " unless that contract accepts the key's signatures. Remove the delegation",
+            )
         if own < day_usd6:
             return noted(
                 "refunds", f"{text}; send more to {self._account}, or refunds beyond it are delayed"

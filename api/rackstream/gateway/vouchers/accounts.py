@@ -17,7 +17,7 @@ from weakref import WeakValueDictionary
 
 import structlog
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import InferencePayments
 from rackstream.errors import Busy, ChainError, ChainUnavailable, Unavailable
 from rackstream.gateway.vouchers.ledger import Channel, LockState, Payer
@@ -51,7 +51,7 @@ class Accounts:
         payments: InferencePayments,
         store: JournalStore,
         gateway: Address,
-        confirmations: int,
+        confirmations: int | None,
         credit_usd6: int,
         lock_above_usd6: int,
     ) -> None:
@@ -62,7 +62,7 @@ class Accounts:
         self._payments = payments
         self._store = store
         self._gateway = gateway
-        self.confirmations = confirmations
+        self._confirmations = confirmations
         self._credit_usd6 = credit_usd6
         self._lock_above_usd6 = lock_above_usd6
         self._payers: dict[Address, Payer] = {}
@@ -100,6 +100,10 @@ class Accounts:
         if self._last_read_at is None or now - self._last_read_at > MAX_CHAIN_AGE_SECONDS:
             raise ChainUnavailable(self._client.node.url, "payers' balances may be out of date")
 
+    async def depth(self) -> int:
+        """The blocks after a lock's block until it counts."""
+        return await depth_of(self._client, self._confirmations)
+
     async def _open(self, payer: Address, key: Address) -> Channel:
         owner = self._payers.get(payer)
         is_new = owner is None
@@ -134,11 +138,9 @@ class Accounts:
         """Read a channel's on-chain state."""
         place = channel.payer.address, channel.key, self._gateway
         state, confirmed = await self._payments.channel(*place), None
-        if state.locked_usd6 and self.confirmations:
+        if state.locked_usd6 and (depth := await self.depth()):
             newest = (await self._client.block()).number
-            confirmed = await self._payments.channel(
-                *place, block=max(newest - self.confirmations, 0)
-            )
+            confirmed = await self._payments.channel(*place, block=max(newest - depth, 0))
         channel.update(state, confirmed)
 
     async def _fill(self, channel: Channel) -> None:

@@ -26,7 +26,7 @@ from typing import Any, Final
 import structlog
 from pydantic_core import from_json, to_json
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.views import Receipt as Mined
 from rackstream.clock import Clock
@@ -116,7 +116,7 @@ class Collector:
         gateway: Address,
         clock: Clock,
         metrics: Metrics,
-        confirmations: int,
+        confirmations: int | None,
         interval_seconds: float,
         longest_wait_seconds: int,
         minimum_amounts: MinimumAmounts,
@@ -209,7 +209,8 @@ class Collector:
                 self._max_channels = max(1, self._max_channels // 2)
                 _log.error("batch given up", collection=batch.id)
             return False
-        if mined.block_number + self._confirmations > (await self._client.block()).number:
+        depth = await depth_of(self._client, self._confirmations)
+        if mined.block_number + depth > (await self._client.block()).number:
             _log.debug("batch is not confirmed yet", collection=batch.id, block=mined.block_number)
             return False
         await self._record(batch, mined)

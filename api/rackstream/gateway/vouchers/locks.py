@@ -132,7 +132,7 @@ class ChannelLocks:
             mined = await self._client.receipt(transaction.hash)
             if mined is not None and mined.succeeded:
                 newest = (await self._client.block()).number
-                if newest - mined.block_number > self._accounts.confirmations:
+                if newest - mined.block_number > await self._accounts.depth():
                     # It was made, and has since been collected or has expired.
                     self._finish(lock)
                 # Otherwise the channel was read from a node that does not have the block yet.

@@ -23,7 +23,7 @@ from typing import Final
 
 import structlog
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import Stablecoin, X402Settler
 from rackstream.chain.views import Block, Receipt
 from rackstream.clock import Clock
@@ -84,7 +84,7 @@ class BatchSettler:
         sender: Sender,
         gateway: Address,
         clock: Clock,
-        confirmations: int,
+        confirmations: int | None,
     ) -> None:
         self._client = client
         self._stablecoin = stablecoin
@@ -255,9 +255,8 @@ class BatchSettler:
 
     async def _confirmed_block(self, newest: Block) -> Block:
         """The newest block with enough confirmations."""
-        if self._confirmations == 0:
-            return newest
-        return await self._client.block(max(newest.number - self._confirmations, 0))
+        depth = await depth_of(self._client, self._confirmations)
+        return await self._client.block(max(newest.number - depth, 0)) if depth else newest
 
     async def _mined(self, batch: Batch) -> Receipt | None:
         """The batch's effective transaction: if several were mined, the others found nothing to
@@ -368,14 +367,15 @@ class BatchSettler:
                 return None
             reason = "invalid_exact_evm_payload_authorization_valid_before"
             return _Outcome(PaymentState.FAILED, None, reason)
+        depth = await depth_of(self._client, self._confirmations)
         used = await self._stablecoin.used_in(
             authorization.payer,
             authorization.nonce,
             # Another node or a reorganisation may have it in an earlier block.
-            from_block=max(payment.from_block - self._confirmations, 0),
+            from_block=max(payment.from_block - depth, 0),
             to_block=confirmed.number,
         )
-        mined = None if used is None else await self._client.receipt(used.tx_hash)
+        mined = None if used is None else await self._client.receipt_of(used)
         if mined is not None and self._stablecoin.has_moved(mined.logs, authorization):
             return _Outcome(PaymentState.EXTERNAL, Digest(mined.tx_hash))
         return _Outcome(PaymentState.FAILED, None, CANCELLED)

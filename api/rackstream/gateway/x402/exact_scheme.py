@@ -23,6 +23,7 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_accounts import with_delegation
 from rackstream.chain.contracts import InferencePayments, Stablecoin, X402Settler
 from rackstream.clock import Clock
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
@@ -290,7 +291,8 @@ class ExactScheme:
         try:
             await self._client.call(self._stablecoin.address, calldata, sender=self._gateway)
         except ContractReverted as refusal:
-            raise PaymentRefused(_reason_of(refusal), refusal.message) from None
+            explained = await with_delegation(self._client, authorization.payer, refusal)
+            raise PaymentRefused(_reason_of(refusal), explained.message) from None
         if cluster_id is not None:
             raise PaymentRefused(
                 _FAILED_SIMULATION, "the settlement needs more gas than a payment gets"

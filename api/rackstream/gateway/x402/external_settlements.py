@@ -5,8 +5,7 @@ Such a payment is valid if:
 1. A successful transaction used the authorisation and moved its value to the named address.
    `AuthorizationUsed` without that `Transfer` is no payment.
 2. The settler was not involved: it splits its payments itself, once.
-3. The transaction has enough confirmations, and is in one of the newest `WINDOW_BLOCKS`
-   blocks.
+3. The transaction has enough confirmations, and is no older than `MAX_AGE`.
 
 The signed payment is then public, so whoever sends it first is served for it, as with any payment
 that is passed on. The unused part still goes back to the payer.
@@ -17,9 +16,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.block_time import Span
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import Stablecoin, X402Settler
-from rackstream.chain.log_reader import WINDOW_BLOCKS
 from rackstream.chain.views import Log
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.payments.x402_batches import ExactBatch
@@ -28,6 +27,9 @@ from rackstream.errors import PaymentRefused
 from rackstream.types import Digest
 
 PENDING: Final = "settlement_pending"
+
+MAX_AGE: Final = Span(20_000, 10_000)
+"""Older settlements are not searched for."""
 
 
 class ExternalSettlements:
@@ -39,7 +41,7 @@ class ExternalSettlements:
         client: ChainClient,
         stablecoin: Stablecoin,
         settler: X402Settler,
-        confirmations: int,
+        confirmations: int | None,
     ) -> None:
         self._client = client
         self._stablecoin = stablecoin
@@ -58,10 +60,10 @@ class ExternalSettlements:
         used = await self._stablecoin.used_in(
             authorization.payer,
             authorization.nonce,
-            from_block=max(newest - WINDOW_BLOCKS + 1, 0),
+            from_block=max(newest - await self._client.blocks_in(MAX_AGE) + 1, 0),
             to_block=newest,
         )
-        mined = None if used is None else await self._client.receipt(used.tx_hash)
+        mined = None if used is None else await self._client.receipt_of(used)
         if mined is None or not mined.succeeded:
             return None
         if not self._stablecoin.has_moved(mined.logs, authorization) or self._is_settled(
@@ -69,13 +71,14 @@ class ExternalSettlements:
         ):
             return None
         depth = newest - mined.block_number
-        if depth < self._confirmations:
+        needed = await depth_of(self._client, self._confirmations)
+        if depth < needed:
             raise PaymentRefused(
                 PENDING,
                 f"the payment was settled by {to_hex(mined.tx_hash)}, which has {depth} of "
-                f"{self._confirmations} confirmations; send the payment again later",
+                f"{needed} confirmations; send the payment again later",
                 value=depth,
-                limit=self._confirmations,
+                limit=needed,
             )
         return Digest(mined.tx_hash)
 

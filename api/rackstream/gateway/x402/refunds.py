@@ -19,7 +19,8 @@ from typing import Final
 
 import structlog
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.client import ChainClient, depth_of
+from rackstream.chain.contract_accounts import with_delegation
 from rackstream.chain.contracts import InferencePayments, Stablecoin
 from rackstream.clock import Clock
 from rackstream.domain.payments.refunds import RefundAuthorization, refund_nonce
@@ -57,7 +58,7 @@ class RefundSender:
         sender: Sender,
         clock: Clock,
         metrics: Metrics,
-        confirmations: int,
+        confirmations: int | None,
         day_usd6: int,
     ) -> None:
         """`signer` is the gateway's account; `day_usd6` is the most that it refunds in a day."""
@@ -94,7 +95,7 @@ class RefundSender:
         if refund is None:
             return True
         newest = (await self._client.block()).number
-        confirmed = max(newest - self._confirmations, 0)
+        confirmed = max(newest - await depth_of(self._client, self._confirmations), 0)
         paid_in = await self._paid_in(refund, confirmed)
         if paid_in is not None:
             await self._store.close(refund, paid_in)
@@ -141,7 +142,7 @@ class RefundSender:
         message = refund.message(domain, self._payments.address)
         calldata = self._payments.encode_refund(refund, self._signer.sign(message.digest))
         # Another node or a reorganisation may have it in an earlier block.
-        from_block = max(debt.from_block - self._confirmations, 0)
+        from_block = max(debt.from_block - await depth_of(self._client, self._confirmations), 0)
         await self._store.form(debt, calldata, from_block, now)
         return await self._store.open()
 
@@ -156,7 +157,8 @@ class RefundSender:
                 self._payments.address, refund.calldata, sender=self._signer.address
             )
         except ContractReverted as refusal:
-            _log.warning("refund is delayed", payer=refund.payer, reason=refusal.message)
+            explained = await with_delegation(self._client, self._signer.address, refusal)
+            _log.warning("refund is delayed", payer=refund.payer, reason=explained.message)
             return False
         return True
 

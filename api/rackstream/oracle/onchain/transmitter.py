@@ -19,6 +19,7 @@ import asyncio
 
 import structlog
 
+from rackstream.chain.client import depth_of
 from rackstream.chain.views import ReportHeader
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
@@ -45,7 +46,7 @@ class Transmitter:
         store: TransactionStore,
         sender: Sender,
         finalizer: Finalizer,
-        confirmations: int,
+        confirmations: int | None,
     ) -> None:
         self._watch = watch
         self._oracle = watch.oracle
@@ -113,7 +114,7 @@ class Transmitter:
 
     async def _is_settled(self, report: AgreedReport) -> bool:
         newest = (await self._watch.refresh()).block.number
-        deep = max(newest - self._confirmations, 0)
+        deep = max(newest - await depth_of(self._watch.client, self._confirmations), 0)
         record = await self._oracle.report(report.root, block=deep)
         if record.posted_at:
             outcome = Outcome.ON_CHAIN

@@ -21,6 +21,7 @@ from typing import Final
 
 import structlog
 
+from rackstream.chain.client import depth_of
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
@@ -79,7 +80,7 @@ class ReportIndexer:
         equivocation_detector: EquivocationDetector,
         peers: Callable[[], Sequence[Peer]],
         metrics: Metrics,
-        confirmations: int,
+        confirmations: int | None,
         first_block: int,
     ) -> None:
         """`first_block`: the block in which the oracle was deployed."""
@@ -123,7 +124,7 @@ class ReportIndexer:
     async def run_once(self) -> None:
         """Index up to the newest block, and complete reports whose batches are unknown."""
         snapshot = self._watch.current()
-        target = snapshot.block.number - self._confirmations
+        target = snapshot.block.number - await depth_of(self._watch.client, self._confirmations)
         position = await self._store.position()
         if position is not None and await self._is_replaced(position, snapshot):
             _log.warning("chain reorganised: indexing again", from_block=position.block_number)

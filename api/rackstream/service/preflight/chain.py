@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Final
 
-from rackstream.chain.client import ChainClient
+from rackstream.chain.block_time import CONFIRMED, MAX_LAG, SETTLED
+from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.contracts import Contract
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.log_reader import WINDOW_BLOCKS, LogFilter
@@ -13,10 +14,10 @@ from rackstream.clock import SystemClock
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import RackstreamError, WrongChain
+from rackstream.errors import NodeRefused, RackstreamError, WrongChain
 from rackstream.service.preflight.findings import Finding, bad, good, noted
 from rackstream.service.transactions.balance import BalanceForecaster
-from rackstream.types import Address
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 NODE_TIMEOUT_SECONDS: Final = 5.0
 
@@ -25,6 +26,8 @@ MAX_BLOCK_AGE_SECONDS: Final = 600
 
 _FEW_BLOCKS: Final = 1_000
 """With fewer blocks per request for events, the first start takes long."""
+
+_ANY_ACCOUNT: Final = Address("0x" + "00" * 20)
 
 
 async def nodes(client: ChainClient, prefix: str) -> AsyncIterator[Finding]:
@@ -101,15 +104,15 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
             missing.append(error.message)
             continue
         is_one_complete = True
-        blocks = reader.window.blocks
+        window = reader.window.blocks
         text = (
             f"{node.host} has all events since the deployment and returns those of up to"
-            f" {blocks:,} blocks per request"
+            f" {window:,} blocks per request"
         )
-        if blocks >= _FEW_BLOCKS:
+        if window >= _FEW_BLOCKS:
             yield good("events", text)
         else:
-            requests = -(-(newest - origin.block + 1) // blocks)
+            requests = -(-(newest - origin.block + 1) // window)
             yield noted(
                 "events",
                 f"{text}; reading them all takes {requests:,} requests. A node with a higher limit"
@@ -120,6 +123,33 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
             yield noted("events", f"{message}; other nodes are used for events")
         else:
             yield bad("events", f"{message}; add a node with the full history to the RPC URLs")
+
+
+async def blocks(client: ChainClient, confirmations: int | None, prefix: str) -> Finding:
+    """Show the block time and the numbers of blocks that follow from it. Check that the node has
+    the state of the newest confirmed block.
+    """
+    block_time, depth = await client.block_time(), await depth_of(client, confirmations)
+    confirmed = max((await client.block()).number - depth, 0)
+    try:
+        await client.call(_ANY_ACCOUNT, b"", block=confirmed)
+    except NodeRefused as refusal:
+        return bad(
+            "blocks",
+            f"the node does not have the state of {depth} blocks ago ({refusal.reason}): use a node"
+            f" that keeps more, or lower {prefix}CONFIRMATIONS",
+        )
+    if client.chain_id == LOCAL_CHAIN_ID:
+        return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
+    seconds = float(block_time.seconds)
+    text = (
+        f"one every {seconds:.3g} s ({'measured' if block_time.is_measured else 'assumed'}); a"
+        f" transaction counts after {depth} ({depth * seconds:.0f} s), events are settled after"
+        f" {block_time.blocks_in(SETTLED)}, a node may lag by {block_time.blocks_in(MAX_LAG)}"
+    )
+    if depth < (default := block_time.blocks_in(CONFIRMED)):
+        return noted("blocks", f"{text}. Unset {prefix}CONFIRMATIONS to wait for {default}")
+    return good("blocks", text)
 
 
 async def signing(contract: Contract, own: Eip712Domain) -> Finding:

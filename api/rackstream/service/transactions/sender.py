@@ -162,17 +162,17 @@ class Sender:
             if sender not in nonces:
                 nonces[sender] = await self._client.nonce_of(sender)
             if transaction.nonce < nonces[sender]:
-                await self._record_outcome(transaction)
+                await self._record_outcome(transaction, is_expected=True)
 
     async def refresh_outcomes(self, purpose: str) -> None:
         """Check the recorded outcomes of a purpose again: a reorganisation may have removed their
         blocks.
         """
         for transaction in await self._store.of(purpose):
-            await self._record_outcome(transaction)
+            await self._record_outcome(transaction, is_expected=transaction.block_hash is not None)
 
-    async def _record_outcome(self, transaction: StoredTransaction) -> None:
-        receipt = await self._client.receipt(transaction.hash)
+    async def _record_outcome(self, transaction: StoredTransaction, *, is_expected: bool) -> None:
+        receipt = await self._client.receipt(transaction.hash, is_expected=is_expected)
         if receipt is None:
             state, block_number, block_hash = TransactionState.DISPLACED, None, None
         else:

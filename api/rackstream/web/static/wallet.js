@@ -154,8 +154,15 @@
       );
     };
 
+    /** The wallet has a node of its own. Without the approval's block, it predicts that the next transaction fails. */
+    const catchUp = async (provider, block) => {
+      const until = performance.now() + PATIENCE_MS;
+      const newest = () => Promise.race([provider.request({ method: 'eth_blockNumber' }), pause(PATIENCE_MS)]).then(Number, () => block);
+      while (await newest() < block && performance.now() < until) await pause(POLL_MS);
+    };
+
     /** Whether the transaction succeeded. After an approval, another one follows. */
-    const follow = async (hash, isApproval) => {
+    const follow = async (provider, hash, isApproval) => {
       const code = document.createElement('code');
       code.className = 'hash';
       code.textContent = hash;
@@ -168,7 +175,10 @@
         await pause(wait);
         const outcome = await ask(owner, `${path}/${hash}?clusters=${job.clusters}`).catch(() => ({}));
         if (outcome.block) {
-          if (isApproval && outcome.hasSucceeded) return true;
+          if (isApproval && outcome.hasSucceeded) {
+            await catchUp(provider, outcome.block);
+            return true;
+          }
           if (isShown()) show(place, outcome.hasSucceeded ? 'done' : 'failed', outcome.hasSucceeded ? outcome.text : `The transaction failed, and nothing was paid. ${outcome.text}`, ['Transaction ', code]);
           await renewFigures(outcome.block);
           return false;
@@ -204,7 +214,7 @@
         show(place, 'signing', `${text} Check this in your wallet and sign. Nothing is sent before you do.`);
         const hash = await request(provider, 'eth_sendTransaction', [{ from, to, data, value: '0x0', chainId: chain }]);
         attempts.set(place, attempt);
-        isApproved = await follow(hash, isApproval);
+        isApproved = await follow(provider, hash, isApproval);
       }
     } catch (error) {
       end(error);

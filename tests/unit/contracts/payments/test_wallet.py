@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 from ape import chain, networks
@@ -26,6 +28,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ContractReverted
 from rackstream.types import Address
+from tests.support.lagging import Lagging, relayed
 from tests.support.payments import DAY, CollectingGateway, key_of
 from tests.support.scenario import USD, Scenario
 from tests.unit.client.gateway_double import GatewayDouble, served
@@ -74,6 +77,33 @@ async def test_deposit__for_itself_and_another__is_approved_and_arrives(
     assert (await wallet.account()).balance_usd6 == 30 * USD == collector.balance(wallet.address)
     assert collector.balance(key_of("friend")) == 5 * USD
     assert await wallet.dollars() == OWN - 35 * USD
+
+
+async def test_deposit__receipts_come_before_their_blocks__arrives_and_is_shown(wallet, client):
+    node = client.nodes[0]
+    flashblocks = Lagging([], early_receipts=True, receipt_hash="0x" + "00" * 32)
+
+    async def seal_late(request, forward):
+        response = await flashblocks(request, forward)
+        if b"eth_sendRawTransaction" in request.body:
+            flashblocks.lags = itertools.chain([1] * 3, itertools.repeat(0))
+        return response
+
+    async with relayed(urlsplit(node.url).port, seal_late) as relay:
+        node.url = relay.url
+        await wallet.deposit(25 * USD)
+        assert (await wallet.account()).balance_usd6 == 25 * USD
+
+
+async def test_bring_deposit__owner_with_a_delegation__names_it(wallet, client, terms, scenario):
+    token = Eip712Domain(
+        str(scenario.system.stablecoin.name()), "2", terms.chain_id, terms.stablecoin
+    )
+    signed = wallet.sign_deposit(USD, valid_before=await wallet.now() + DAY, token=token)
+    await client.request("anvil_setCode", [wallet.address, "0xef0100" + terms.payments[2:]])
+
+    with pytest.raises(ContractReverted, match=f"delegated to the contract {terms.payments}"):
+        await wallet.bring_deposit(*signed)
 
 
 async def test_deposit__more_than_it_has__is_refused_with_the_contracts_word(

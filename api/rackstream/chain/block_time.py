@@ -1,0 +1,59 @@
+"""Durations that services count in blocks, and their conversion by the measured block time."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from fractions import Fraction
+from typing import Final
+
+from rackstream.chain.views import Block
+
+SAMPLE_BLOCKS: Final = 1_000
+"""The newest blocks that are measured. Timestamps are whole seconds, so a few would not do."""
+
+MIN_SAMPLE_BLOCKS: Final = 200
+
+_MIN_SECONDS: Final = Fraction(1, 10)
+"""No supported chain is faster. A test chain may mine any number of blocks in a second."""
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """A duration. On chains with slow blocks it lasts longer, because it is at least `min_blocks`:
+    their reorganisations are measured in blocks.
+    """
+
+    seconds: int
+    min_blocks: int
+
+
+CONFIRMED: Final = Span(24, 12)
+"""Until a transaction counts, unless the service's CONFIRMATIONS is set."""
+
+MAX_LAG: Final = Span(20, 10)
+"""Nodes further behind the best one are not used. It is shorter than CONFIRMED, so that switching
+nodes does not look like a reorganisation.
+"""
+
+SETTLED: Final = Span(128, 64)
+"""Younger events are not kept: a reorganisation can remove them, and a node may lack some."""
+
+
+@dataclass(frozen=True, slots=True)
+class BlockTime:
+    """The average seconds between blocks. The default is assumed for the local chain, which mines
+    on demand and moves its clock, and for chains that are too young to be measured.
+    """
+
+    seconds: Fraction = Fraction(2)
+    is_measured: bool = False
+
+    @classmethod
+    def between(cls, first: Block, last: Block) -> BlockTime:
+        seconds = Fraction(last.time - first.time, last.number - first.number)
+        return cls(max(seconds, _MIN_SECONDS), is_measured=True)
+
+    def blocks_in(self, span: Span) -> int:
+        """The blocks that last at least as long as `span`."""
+        return max(math.ceil(span.seconds / self.seconds), span.min_blocks)

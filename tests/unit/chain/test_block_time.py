@@ -1,0 +1,116 @@
+"""Durations on chains with fast, slow and irregular blocks."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from rackstream.chain.block_time import CONFIRMED, MAX_LAG, SETTLED, BlockTime
+from rackstream.chain.client import ChainClient, depth_of
+from rackstream.chain.views import Block
+from rackstream.errors import ChainBehind
+from rackstream.service.preflight import chain as checks
+from rackstream.service.preflight.findings import Verdict
+from rackstream.settings.common import FinalitySettings
+from rackstream.types import LOCAL_CHAIN_ID
+from tests.support.lagging import Lagging, relayed
+from tests.support.own_node import Node
+
+CHAIN_ID = 84532
+
+
+@pytest.fixture(scope="module")
+def fast_node():
+    """A node with five blocks a second."""
+    node = Node()
+    node.start(CHAIN_ID)
+    start = int(node.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16) + 1_000
+    node.rpc("anvil_setBlockTimestampInterval", 0)
+    for seconds, blocks in (0, 200), (40, 1):
+        node.rpc("evm_setNextBlockTimestamp", start + seconds)
+        node.rpc("anvil_mine", hex(blocks))
+    yield node
+    node.kill()
+
+
+@pytest.fixture
+async def fast(fast_node):
+    client = ChainClient(fast_node.url, chain_id=CHAIN_ID)
+    yield client
+    await client.close()
+
+
+@pytest.mark.parametrize(
+    ("seconds", "blocks"),
+    [
+        (200, [120, 100, 640]),
+        (700, [35, 29, 183]),
+        (2_000, [12, 10, 64]),
+        (12_000, [12, 10, 64]),
+        (0, [240, 200, 1_280]),
+    ],
+)
+def test_blocks_in__seconds_of_1000_blocks__last_the_span_and_its_minimum(seconds, blocks):
+    block_time = BlockTime.between(Block(1, 5, b"", b"", 0), Block(1_001, 5 + seconds, b"", b"", 0))
+
+    assert [block_time.blocks_in(span) for span in (CONFIRMED, MAX_LAG, SETTLED)] == blocks
+
+
+@pytest.mark.parametrize(("setting", "depth"), [(None, 120), (12, 12), (0, 0)])
+async def test_depth_of__fast_chain__is_24_seconds_unless_set(fast, setting, depth):
+    settings = FinalitySettings(chain_id=CHAIN_ID, confirmations=setting)
+
+    assert await depth_of(fast, settings.depth) == depth
+
+
+@pytest.mark.parametrize(("chain_id", "blocks"), [(LOCAL_CHAIN_ID, 250), (CHAIN_ID, 50)])
+async def test_block_time__local_or_young_chain__is_assumed(node, chain_id, blocks):
+    node.kill()
+    node.start(chain_id)
+    node.rpc("anvil_mine", hex(blocks))
+    client = ChainClient(node.url, chain_id=chain_id)
+
+    assert await client.blocks_in(SETTLED) == 64
+    await client.close()
+
+
+@pytest.mark.parametrize(("lag", "is_left_out"), [(100, False), (101, True)])
+async def test_check__fast_chain__allows_20_seconds_of_lag(fast_node, lag, is_left_out):
+    async with relayed(fast_node.port, Lagging([lag] * 9)) as relay:
+        client = ChainClient(fast_node.url, relay.url, chain_id=CHAIN_ID)
+        await client.check()
+        assert isinstance(client.nodes[1].failure, ChainBehind) == is_left_out
+        await client.close()
+
+
+async def test_blocks__fast_chain__shows_the_conversion(fast):
+    finding = await checks.blocks(fast, None, "X_")
+
+    assert (finding.verdict, finding.text) == (
+        Verdict.GOOD,
+        "one every 0.2 s (measured); a transaction counts after 120 (24 s), events are settled"
+        " after 640, a node may lag by 100",
+    )
+
+
+async def test_blocks__setting_for_a_slower_chain__is_noted(fast):
+    finding = await checks.blocks(fast, 12, "X_")
+
+    assert finding.verdict is Verdict.NOTED
+    assert "after 12 (2 s)" in finding.text
+    assert "Unset X_CONFIRMATIONS to wait for 120" in finding.text
+
+
+async def test_blocks__node_without_the_confirmed_state__is_bad(fast, fast_node):
+    async def pruned(request, forward):
+        response = await forward(request)
+        error = json.dumps({"id": 1, "error": {"code": -32000, "message": "missing trie node"}})
+        return response.with_body(error.encode()) if b"eth_call" in request.body else response
+
+    async with relayed(fast_node.port, pruned) as relay:
+        fast.nodes[0].url = relay.url
+        finding = await checks.blocks(fast, None, "X_")
+
+    assert finding.verdict is Verdict.BAD
+    assert "state of 120 blocks ago" in finding.text
