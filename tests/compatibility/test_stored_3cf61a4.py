@@ -1,0 +1,144 @@
+"""What `make up` of release 3cf61a4 stored opens with today's code, says the same, and goes on.
+
+Its cluster has a Vehicle, a loan, trades, a loan against shares and a lease. The tests are in the
+order of the chain's time: what was written comes before what is added.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from rackstream.domain.payments.published_batches import PublishedBatch
+from rackstream.localnet import saved_run
+from rackstream.localnet.workspace import Workspace
+from tests.compatibility.stored import AGENT, Stored, address, get, until
+
+FIRST_EPOCH, LAST_EPOCH = 499_506, 499_509
+HOLDER = "0xBcd4042DE499D14e55001CcbB24a551F3b954096"
+USD = SHARE = 10**6
+CLAIMABLE_USD6, RECEIVED_USD6 = 4_292_103, 219_049_332
+
+
+@pytest.fixture(scope="module")
+def stored(postgres: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stored]:
+    """The chain alone, at its newest block."""
+    stored = Stored("3cf61a4", tmp_path_factory.mktemp("stored"), postgres.url)
+    try:
+        stored.start_chain()
+        yield stored
+    finally:
+        stored.close()
+
+
+@pytest.fixture(scope="module")
+def running(stored: Stored) -> Stored:
+    """Reporters, gateway and web pages on their databases."""
+    stored.confirm()
+    stored.start_services()
+    stored.start_web()
+    return stored
+
+
+def test_up__on_the_released_folder__finds_the_run_to_continue(
+    stored: Stored, tmp_path: Path
+) -> None:
+    workspace = Workspace(tmp_path)
+    shutil.copytree(stored.folder, workspace.state)
+    # The archive has dumps in place of the server's files.
+    (workspace.state / "postgres").mkdir()
+    (workspace.state / "postgres" / "PG_VERSION").write_text("15\n")
+    run = saved_run.load(workspace)
+    assert run is not None
+    assert (run.cluster_id, run.first_epoch, run.price_usd6) == (1, FIRST_EPOCH, 5_875_000)
+
+
+def test_chain__of_the_release__has_holdings_and_income_as_written(stored: Stored) -> None:
+    assert stored.read(stored.share, "balanceOf(address)", HOLDER) == [384_750 * SHARE]
+    assert stored.read(stored.share, "claimableUsd6(address)", HOLDER) == [CLAIMABLE_USD6]
+    assert stored.read(stored.share, "totalSupply()") == [1_000_000 * SHARE]
+
+
+def test_status__of_the_released_record__agrees_with_chain_and_sources(
+    stored: Stored, capsys: pytest.CaptureFixture[str]
+) -> None:
+    stored.run_script("status")
+    assert "All contracts have the recorded code and sources." in capsys.readouterr().out
+
+
+def test_reporters__on_their_released_databases__tell_the_same_reports(running: Stored) -> None:
+    for url in running.reporter_urls:
+        reports = [
+            get(f"{url}/v1/clusters/1/reports/{epoch}")
+            for epoch in range(FIRST_EPOCH, LAST_EPOCH + 1)
+        ]
+        assert {report["state"] for report in reports} == {"final"}
+        figures = [report["figures"] for report in reports]
+        assert [hour["availabilityBps"] for hour in figures] == [10_000, 9_986, 10_000, 9_965]
+        assert [hour["energyWh"] for hour in figures] == [6_878, 7_850, 8_316, 8_425]
+
+
+def test_gateway__on_its_released_database__proves_its_receipts(running: Stored) -> None:
+    receipt = get(f"{running.gateway_url}/v1/receipts/95987ed23b44e0b1e5e3f9080d6c52c7")
+    assert receipt["receipt"]["chargeUsd6"] == "960"
+    listed = get(f"{running.gateway_url}/v1/batches?limit=100")["batches"]
+    assert {batch["kind"] for batch in listed} == {"vouchers", "x402"}
+    for batch in listed:
+        leaves = get(f"{running.gateway_url}/v1/batches/{batch['id']}")
+        PublishedBatch.from_json(leaves).require_root()
+    assert receipt["collection"]["root"] in {batch["root"] for batch in listed}
+
+
+def test_web__on_its_released_database__shows_every_feature(running: Stored) -> None:
+    cluster = f"{running.web_url}/v1/clusters/1"
+    assert int(get(cluster)["receivedUsd6"]) >= RECEIVED_USD6
+    holders = get(f"{cluster}/holders")
+    assert (holders["total"], holders["holders"][0]["account"]) == (6, HOLDER)
+    offering = get(f"{running.web_url}/v1/offerings/1")
+    assert (offering["state"], int(offering["releasedUsd6"])) == ("sold", 540_000 * USD)
+    (loan,) = get(f"{cluster}/loans")["loans"]
+    assert int(loan["lentUsd6"]) == 36_000 * USD
+    (trade,) = get(f"{cluster}/trades")["trades"]
+    assert (trade["seller"], int(trade["units"])) == (HOLDER, 250 * SHARE)
+    assert int(trade["amountUsd6"]) == 7_600 * USD
+    (offer,) = get(f"{cluster}/offers")["offers"]
+    assert (offer["maker"], int(offer["leftUnits"])) == (HOLDER, 150 * SHARE)
+    (share_loan,) = get(f"{cluster}/share-loans")["shareLoans"]
+    assert int(share_loan["borrowedUsd6"]) == 7_500 * USD
+    assert int(share_loan["collateralUnits"]) == 15_000 * SHARE
+    assert int(get(f"{running.web_url}/v1/leases/1")["paidUsd6"]) == 211_200_000
+
+
+def test_agent__on_its_released_outbox__continues_its_sequence(running: Stored) -> None:
+    running.start_agent(FIRST_EPOCH)
+
+    def is_continued(url: str) -> bool:
+        agents = get(f"{url}/v1/clusters/1")["agents"]
+        return any(one["agent"] == address(AGENT) and one["sequence"] > 12 for one in agents)
+
+    running.move_to(
+        int(running.rpc("eth_getBlockByNumber", "latest", False)["timestamp"], 16) + 600
+    )
+    until(lambda: all(map(is_continued, running.reporter_urls)), "a batch after the stored ones")
+
+
+def test_keeper__on_its_released_database__distributes_what_was_left(running: Stored) -> None:
+    def undistributed_usd6() -> int:
+        return running.read(running.address_of("Waterfall"), "state(uint32)", 1)[1]
+
+    until(undistributed_usd6, "the gateway collects its stored batch")
+    running.start_keeper()
+    until(lambda: undistributed_usd6() == 0, "a distribution")
+
+
+def test_claim__of_released_income__is_paid(stored: Stored) -> None:
+    stablecoin = stored.record["stablecoin"]
+    (before,) = stored.read(stablecoin, "balanceOf(address)", HOLDER)
+    stored.run_script("claim", "--account", "TEST::10", "--cluster", "1")
+    (claimed,) = stored.read(stored.share, "claimedUsd6(address)", HOLDER)
+    assert claimed >= CLAIMABLE_USD6
+    assert stored.read(stablecoin, "balanceOf(address)", HOLDER) == [before + claimed]
