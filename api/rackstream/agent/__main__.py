@@ -49,6 +49,7 @@ from rackstream.recordings.synthetic import self_made_trace
 from rackstream.service.preflight import findings
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AgentSettings, BillableKind, ClockKind, SourceKind, load
+from rackstream.tables.layout import Layout
 from rackstream.types import Address, ClusterId
 
 _log = structlog.get_logger("rackstream.agent")
@@ -284,7 +285,8 @@ def _trace_source(settings: AgentSettings, after_ms: int | None) -> TraceSource:
     if settings.source is SourceKind.SELF_MADE:
         trace = self_made_trace()
     elif settings.trace is not None:
-        trace = load_trace(settings.trace)
+        layout = Layout.parse(settings.trace_layout, "RACKSTREAM_AGENT_TRACE_LAYOUT")
+        trace = load_trace(settings.trace, layout)
     else:
         raise ConfigurationError("the source trace requires a file: set RACKSTREAM_AGENT_TRACE")
     replay = Replay(

@@ -15,9 +15,12 @@ from click.core import ParameterSource
 from rackstream.formatting import exact_dollars
 from rackstream.localnet.options import (
     price_option,
+    requests_layout_option,
     requests_option,
+    trace_layout_option,
 )
 from rackstream.operations.command_line import InputFile
+from rackstream.tables.layout import Layout
 from rackstream.types import UINT32_MAX
 
 DEFAULT_OUTPUT = Path("out/demo")
@@ -27,13 +30,14 @@ DEFAULT_OUTPUT = Path("out/demo")
 @click.option(
     "--trace",
     type=InputFile(),
-    help="GPU telemetry: CSV or .xlsx with value, timestamp_anon, container_ip. Default: a"
-    " synthetic trace.",
+    help="GPU telemetry: a table with times, utilisation and GPUs. Default: a synthetic trace.",
 )
 @click.option(
     "--epochs", type=click.IntRange(min=1), help="Replay only this many hours of the trace."
 )
 @requests_option
+@trace_layout_option
+@requests_layout_option
 @click.option(
     "--requests-an-hour",
     "an_hour",
@@ -64,6 +68,8 @@ def cli(
     trace: Path | None,
     epochs: int | None,
     requests: Path | None,
+    trace_layout: Layout,
+    requests_layout: Layout,
     an_hour: int,
     price_usd6: int,
     has_market: bool | None,
@@ -84,7 +90,9 @@ def cli(
             f" {exact_dollars(1)} to {exact_dollars(UINT32_MAX)}",
             param_hint="--price",
         )
-    options = DemoOptions(trace, requests, epochs, an_hour, price_usd6, rent_usd6)
+    options = DemoOptions(
+        trace, requests, epochs, an_hour, price_usd6, rent_usd6, trace_layout, requests_layout
+    )
     raise SystemExit(run(options, output, is_full=is_full))
 
 

@@ -99,6 +99,7 @@ def notes(result: DemoResult) -> Iterator[str]:
         yield f"Hours of the trace left out, as asked: {result.skipped_epochs}."
     yield from result.trace.notes
     sales = result.end.sales
+    yield from sales.plan.doubts
     if sales.plan.rows_without_tokens:
         yield f"Rows of requests without tokens: {sales.plan.rows_without_tokens:,}."
     if sales.plan.left_out:

@@ -66,6 +66,7 @@ from rackstream.operations.failures import describe_error
 from rackstream.recordings.files import load_llm_trace, load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.synthetic import self_made_trace
+from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import EPOCH_SECONDS
 
 IDLE_WATTS = 100
@@ -97,11 +98,13 @@ class DemoOptions:
     an_hour: int
     price_usd6: int
     rent_usd6: int | None
+    trace_layout: Layout = NO_LAYOUT
+    requests_layout: Layout = NO_LAYOUT
 
 
-def read(trace: Path | None) -> Trace:
+def read(trace: Path | None, layout: Layout = NO_LAYOUT) -> Trace:
     """The trace in a file, or the synthetic one. Raises TableRefused."""
-    return load_trace(trace) if trace is not None else self_made_trace()
+    return load_trace(trace, layout) if trace is not None else self_made_trace()
 
 
 def run(options: DemoOptions, output: Path, *, is_full: bool) -> int:
@@ -150,14 +153,15 @@ def _run(
             clear(folder)
         task = display.task("reading the traces", 2)
         with _named(options.trace):
-            trace = read(options.trace)
+            trace = read(options.trace, options.trace_layout)
         display.step(task, f"{len(trace.series):,} GPUs, {trace.samples:,} samples")
         anchor = _anchor(trace)
         first_epoch = anchor // EPOCH_SECONDS
         all_epochs = last_epoch(trace, first_epoch) - first_epoch + 1
         epochs = min(options.epochs or all_epochs, all_epochs)
         with _named(options.requests):
-            plan = plan_requests(load_llm_trace(options.requests), epochs, options.an_hour)
+            requests = load_llm_trace(options.requests, options.requests_layout)
+            plan = plan_requests(requests, epochs, options.an_hour)
         display.step(task, f"{len(trace.series):,} GPUs, {len(plan.requests):,} requests")
 
         task = display.task("starting chain and database", 2)
@@ -199,7 +203,7 @@ def _run(
             database_url=postgres.url,
             poll_ms=SERVICE_POLL_MS,
         )
-        _start_services(stack, trace, options.trace, anchor, gateway, display)
+        _start_services(stack, trace, options, anchor, gateway, display)
         scenario, end, expected, way = run_stopped_by_signals(
             _perform(
                 opened,
@@ -294,7 +298,7 @@ def _announcing(display: ProgressDisplay, task: TaskID) -> Callable[[str], None]
 def _start_services(
     stack: ServiceProcesses,
     trace: Trace,
-    trace_path: Path | None,
+    options: DemoOptions,
     anchor: int,
     gateway: GatewayOptions,
     display: ProgressDisplay,
@@ -304,7 +308,8 @@ def _start_services(
     announce = _announcing(display, task)
     stack.start_reporters(announce)
     telemetry = Telemetry(
-        trace=trace_path.resolve() if trace_path is not None else None,
+        trace=options.trace.resolve() if options.trace else None,
+        layout=options.trace_layout.text,
         anchor_ms=anchor * 1_000,
         is_repeated=False,
         idle_watts=IDLE_WATTS,

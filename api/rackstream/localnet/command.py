@@ -12,9 +12,12 @@ import click
 
 from rackstream.localnet.options import (
     price_option,
+    requests_layout_option,
     requests_option,
+    trace_layout_option,
 )
 from rackstream.operations.command_line import InputFile
+from rackstream.tables.layout import Layout
 
 
 @click.command()
@@ -50,6 +53,8 @@ from rackstream.operations.command_line import InputFile
     show_default=True, help="Port of the web pages.",
 )  # fmt: skip
 @requests_option
+@trace_layout_option
+@requests_layout_option
 @price_option
 @click.option(
     "--out",
@@ -72,6 +77,8 @@ from rackstream.operations.command_line import InputFile
 def cli(
     trace: Path | None,
     requests: Path | None,
+    trace_layout: Layout,
+    requests_layout: Layout,
     rpc_url: str | None,
     database_url: str | None,
     anvil_port: int,
@@ -99,6 +106,8 @@ def cli(
     options = Options(
         trace=trace,
         requests=requests,
+        trace_layout=trace_layout,
+        requests_layout=requests_layout,
         rpc_url=rpc_url,
         database_url=database_url,
         anvil_port=anvil_port,

@@ -61,6 +61,7 @@ from rackstream.recordings.files import load_llm_trace, load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.recordings.synthetic import self_made_trace
+from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import EPOCH_SECONDS, LOCAL_CHAIN_ID, ClusterId
 
 AGENTS = 2
@@ -108,6 +109,8 @@ class Options:
     workspace: Workspace
     deployments: Path
     is_fresh: bool
+    trace_layout: Layout = NO_LAYOUT
+    requests_layout: Layout = NO_LAYOUT
 
     @property
     def is_continuable(self) -> bool:
@@ -155,12 +158,16 @@ def _run(
     options: Options, saved: SavedRun | None, output: Console, say: Callable[[str], None]
 ) -> None:
     with Supervisor(say) as supervisor, ExitStack() as ending:
-        trace = load_trace(options.trace) if options.trace else self_made_trace()
+        trace = (
+            load_trace(options.trace, options.trace_layout) if options.trace else self_made_trace()
+        )
         say(f"GPU trace: {trace.name}, {len(trace.series):,} GPUs, repeated")
         for note in trace.notes:
             say(note)
-        plan = plan_requests(load_llm_trace(options.requests), 1, REQUESTS)
+        plan = plan_requests(load_llm_trace(options.requests, options.requests_layout), 1, REQUESTS)
         say(f"requests: {plan.name}, {len(plan.requests):,}, repeated")
+        for note in plan.doubts:
+            say(note)
         if plan.rows_without_tokens:
             say(f"rows of requests without tokens: {plan.rows_without_tokens:,}")
         now = int(time.time())
@@ -192,6 +199,7 @@ def _run(
         stack.start_reporters(lambda name: say(f"{name} is ready"))
         telemetry = Telemetry(
             trace=options.trace.resolve() if options.trace else None,
+            layout=options.trace_layout.text,
             anchor_ms=anchor * 1_000,
             is_repeated=True,
             idle_watts=IDLE_WATTS,

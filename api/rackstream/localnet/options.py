@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from rackstream.operations.command_line import InputFile, SixDecimals
+from rackstream.tables.options import layout_option
 
 price_option = click.option(
     "--price",
@@ -20,7 +21,10 @@ price_option = click.option(
 requests_option = click.option(
     "--requests",
     type=InputFile(),
-    help="Requests to a language model that customers send and pay for: CSV or .xlsx with"
-    " TIMESTAMP, ContextTokens, GeneratedTokens. Default: synthetic requests.",
+    help="Requests to a language model that customers send and pay for: a table with"
+    " times, input tokens and output tokens. Default: synthetic requests.",
 )
 """Passes `requests`, a file or None."""
+
+trace_layout_option = layout_option("time=NAME,value=NAME,gpu=NAME", "--trace-layout")
+requests_layout_option = layout_option("time=NAME,input=NAME,output=NAME", "--requests-layout")

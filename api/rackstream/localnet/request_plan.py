@@ -26,7 +26,7 @@ class RequestPlan:
         hours: The requests of each hour, in order.
         recorded: Number of requests in the trace.
         left_out: Number of requests that are too long for the model.
-        rows_without_tokens: See LlmTrace.
+        rows_without_tokens, doubts: See LlmTrace.
     """
 
     name: str
@@ -34,6 +34,7 @@ class RequestPlan:
     recorded: int
     left_out: int
     rows_without_tokens: int = 0
+    doubts: tuple[str, ...] = ()
 
     @property
     def requests(self) -> tuple[LlmRequest, ...]:
@@ -69,4 +70,5 @@ def plan_requests(trace: LlmTrace, hours: int, an_hour: int) -> RequestPlan:
         len(trace.requests),
         len(trace.requests) - len(possible),
         trace.rows_without_tokens,
+        trace.doubts,
     )

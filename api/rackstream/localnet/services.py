@@ -39,6 +39,7 @@ class Telemetry:
     idle_watts: int
     max_watts: int
     silent_until_ms: int = 0
+    layout: str = ""
 
 
 @dataclass(frozen=True)
@@ -237,6 +238,8 @@ class ServiceProcesses:
         }
         if telemetry.trace is not None:
             values["TRACE"] = str(telemetry.trace)
+        if telemetry.layout:
+            values["TRACE_LAYOUT"] = telemetry.layout
         environment = self._environment(agent, "AGENT", values)
         # An agent has no endpoint to check. It waits for the reporters itself.
         return self._program(agent.name, "rackstream.agent", environment, lambda: True)

@@ -7,36 +7,46 @@ from pathlib import Path
 import click
 
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import Duplicated, Incoherent, Malformed
+from rackstream.errors import Duplicated, Incoherent, Malformed, TableRefused
 from rackstream.formatting import shares
 from rackstream.operations.command_line import load_account
+from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
+from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.numbers import parse_amounts
-from rackstream.tables.rows import Rows
+from rackstream.tables.rows import Rows, is_total
 
-COLUMNS = ("wallet", "shares")
+COLUMNS = (
+    Column("wallet", ("wallet", "wallet address", "holder address", "address")),
+    Column("shares", ("shares", "number of shares", "share count")),
+)
+
+MAX_ALLOCATIONS = 100_000
 
 
-def read_allocations(path: Path) -> dict[str, int]:
+def read_allocations(path: Path, layout: Layout = NO_LAYOUT) -> dict[str, int]:
     """Millionths of a share by wallet, from a table with the columns `wallet` and `shares`.
 
-    A wallet is an address or an alias in ape. Raises InvalidInput with row and value; Duplicated
+    A wallet is an address or an account's alias. Raises InvalidInput with row and value; Duplicated
     for a wallet that is listed twice, Incoherent if the row "Total" is not the sum of those above.
     """
-    rows = Rows(table_lines(path, COLUMNS), COLUMNS)
+    rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout)
     rows.unit_of("shares", {"": None, "shares": None})
     wallets: list[str | None] = []
     cells: list[tuple[int, str]] = []
     for row, (wallet, amount) in rows:
-        if rows.is_repeated_header():
-            continue
-        is_total = not wallet.strip().startswith("0x") and rows.is_total()
-        if is_total and not amount.strip():
-            continue
-        wallets.append(None if is_total else _address(wallet.strip(), f"wallet in row {row}"))
-        cells.append((row, amount))
+        if len(cells) == MAX_ALLOCATIONS:
+            raise TableRefused(
+                f"more than {MAX_ALLOCATIONS:,} allocations: split the file",
+                row=row,
+                limit=MAX_ALLOCATIONS,
+            )
+        holder = _holder(wallet.strip(), row, rows)
+        if holder is not None or amount.strip():
+            wallets.append(holder)
+            cells.append((row, amount))
     allocations: dict[str, int] = {}
-    amounts = parse_amounts(cells, "shares", rows.separator)
+    amounts = parse_amounts(cells, "shares", rows.separator, layout)
     for (row, _), holder, units in zip(cells, wallets, amounts, strict=True):
         if holder is None:
             listed = sum(allocations.values())
@@ -54,6 +64,18 @@ def read_allocations(path: Path) -> dict[str, int]:
     if not allocations:
         raise Malformed("list", str(path), "at least one allocation")
     return allocations
+
+
+def _holder(wallet: str, row: int, rows: Rows) -> str | None:
+    """The wallet's address; None in a row of totals. A holder may be called Total too."""
+    if is_total(wallet):
+        return None
+    try:
+        return _address(wallet, f"wallet in row {row}")
+    except Malformed:
+        if wallet.startswith("0x") or not any(map(is_total, rows.fields)):
+            raise
+        return None
 
 
 def _address(wallet: str, field: str) -> str:

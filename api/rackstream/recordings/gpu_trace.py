@@ -1,5 +1,4 @@
-"""Recorded traces of GPU utilisation, with the columns `value` (busy, percent), `timestamp_anon`
-(Unix time or date) and `container_ip` (the GPU's identity). Rows and columns may be in any order.
+"""Recorded traces of GPU utilisation. `gpu_rows` reads their tables; rows may be in any order.
 
 A trace is converted to telemetry in these steps:
 
@@ -27,13 +26,15 @@ from operator import sub
 
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.errors import TableRefused
+from rackstream.recordings.gpu_rows import GpuRows
 from rackstream.tables.header import shown
-from rackstream.tables.numbers import has_no_reading, plain_number
-from rackstream.tables.rows import Rows
-from rackstream.tables.times import TIME_UNITS, TimeColumn
+from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import BPS, MAX_SAMPLE_INTERVAL_MS, MIN_SAMPLE_INTERVAL_MS, GpuId
 
-COLUMNS = ("value", "timestamp_anon", "container_ip")
+MAX_SAMPLES = 50_000_000
+"""Repeated samples count too."""
+
+MAX_GPUS = 1_000_000
 
 MAX_IDENTITY_CHARS = 256
 
@@ -44,8 +45,6 @@ MAX_INTERVAL_MS = 86_400_000
 
 LONG_INTERVAL_MS = 900_000
 """Intervals from here on are probably a wrong unit of time."""
-
-_CACHED_NUMBERS = 100_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +98,7 @@ class Trace:
         rows_without_value: The number of rows that are no sample, because their value is missing.
         left_out: Containers that were excluded because they have a single sample.
         interval_ms: The most common gap of the whole file.
+        doubts: Sentences about units that may have been misunderstood.
     """
 
     name: str
@@ -108,6 +108,7 @@ class Trace:
     rows_without_value: int
     left_out: tuple[str, ...]
     interval_ms: int
+    doubts: tuple[str, ...] = ()
 
     @property
     def start_ms(self) -> int:
@@ -130,73 +131,11 @@ class Trace:
             yield f"Rows of the trace without a value: {self.rows_without_value:,}."
         if self.left_out:
             yield f"Containers left out for having a single sample: {len(self.left_out)}."
-        if 0 < max(max(one.busy_bps) for one in self.series) <= BPS // 100:
-            yield (
-                "No GPU was more than 1 % busy. If 1 means fully busy in the trace, name its column"
-                " `value (ratio)`."
-            )
-        if self.interval_ms >= LONG_INTERVAL_MS:
-            yield (
-                f"The trace has a sample every {self.interval_ms // 60_000:,} minutes. If its times"
-                " are milliseconds, name their column `timestamp_anon (ms)`."
-            )
+        yield from self.doubts
 
     def part(self, number: int, parts: int) -> tuple[TraceSeries, ...]:
         """The containers of agent `number` of `parts`: every `parts`-th one, from `number` on."""
         return self.series[number::parts]
-
-
-class _Values:
-    """Parses utilisation as basis points, and caches the results. `whole` means fully busy."""
-
-    def __init__(self, whole: int) -> None:
-        self._whole = whole
-        self._known: dict[str, int | None] = {}
-
-    def parse(self, text: str, row: int) -> int | None:
-        """None if the cell has no reading."""
-        if text in self._known:
-            return self._known[text]
-        number = self._parse(text.strip(), row)
-        if len(self._known) >= _CACHED_NUMBERS:
-            self._known.clear()
-        self._known[text] = number
-        return number
-
-    def _parse(self, text: str, row: int) -> int | None:
-        if has_no_reading(text):
-            return None
-        whole = 100 if text.endswith("%") else self._whole
-        exact = plain_number(text.removesuffix("%"))
-        if exact is None:
-            raise TableRefused(f"value {shown(text)} is not a number", row=row, value=text)
-        # Rounded first: exporters write 100.00000000000001.
-        bps = int((exact * BPS / whole).to_integral_value()) if abs(exact) <= BPS else -1
-        if not 0 <= bps <= BPS:
-            raise TableRefused(
-                f"value {shown(text)} is outside 0 to {whole}",
-                row=row,
-                value=text,
-                limit=[0, whole],
-            )
-        return bps
-
-
-class _Moments:
-    """Parses times as milliseconds, and caches the results."""
-
-    def __init__(self, column: TimeColumn) -> None:
-        self._column = column
-        self._known: dict[str, int] = {}
-
-    def parse(self, text: str, row: int) -> int:
-        known = self._known.get(text)
-        if known is None:
-            known = (self._column.parse(text, row) + 500) // 1_000
-            if len(self._known) >= _CACHED_NUMBERS:
-                self._known.clear()
-            self._known[text] = known
-        return known
 
 
 class _Rows:
@@ -211,7 +150,7 @@ class _Rows:
         self.is_ordered = True
 
 
-def read_trace(lines: Iterable[str], name: str) -> Trace:
+def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> Trace:
     """Parse the lines of a CSV file, header first.
 
     Raises:
@@ -219,14 +158,23 @@ def read_trace(lines: Iterable[str], name: str) -> Trace:
     """
     by_identity: dict[str, _Rows] = {}
     rows = without_value = 0
-    for row, at_ms, busy_bps, identity in _parsed(lines):
+    table = GpuRows(lines, layout)
+    for row, at_ms, busy_bps, identity in table:
         rows += 1
+        if rows > MAX_SAMPLES:
+            raise TableRefused(
+                f"more than {MAX_SAMPLES:,} samples: split the file", row=row, limit=MAX_SAMPLES
+            )
         if busy_bps is None:
             without_value += 1
             continue
         known = by_identity.get(identity)
         if known is None:
             _check_identity(identity, row)
+            if len(by_identity) == MAX_GPUS:
+                raise TableRefused(
+                    f"more than {MAX_GPUS:,} GPUs: split the file", row=row, limit=MAX_GPUS
+                )
             known = by_identity[identity] = _Rows()
         elif at_ms <= known.at_ms[-1]:
             known.is_ordered = False
@@ -243,63 +191,76 @@ def read_trace(lines: Iterable[str], name: str) -> Trace:
         del by_identity[identity]
     if not by_identity:
         raise TableRefused(
-            f"none of {len(left_out)} containers has two samples, so none has a service window",
+            f"none of {len(left_out)} containers has two samples, so none has a service window."
+            f" If another column names the GPUs, {layout.remedy('gpu=NAME')}",
             value=len(left_out),
             limit=2,
         )
     interval = _common_gap(one.at_ms for one in by_identity.values())[0]
+    remedy = table.milliseconds_remedy
+    if_milliseconds = f" If its times are milliseconds, {remedy}." if remedy else ""
     if interval > MAX_INTERVAL_MS:
         raise TableRefused(
-            f"the most common gap is {interval} ms, at most {MAX_INTERVAL_MS} is allowed",
+            f"the most common gap is {interval} ms, at most {MAX_INTERVAL_MS} is allowed."
+            f"{if_milliseconds}",
             value=interval,
             limit=MAX_INTERVAL_MS,
+        )
+    intervals = {identity: _interval(gpu, interval) for identity, gpu in by_identity.items()}
+    samples = sum(
+        (len(gpu.at_ms) - 1) * _pieces(intervals[identity]) + 1
+        for identity, gpu in by_identity.items()
+    )
+    if samples > MAX_SAMPLES:
+        raise TableRefused(
+            f"the trace is {samples:,} samples long when each is repeated every"
+            f" {MAX_SAMPLE_INTERVAL_MS // 60_000} minutes, at most {MAX_SAMPLES:,} are allowed: use"
+            f" fewer GPUs or a shorter time.{if_milliseconds}",
+            value=samples,
+            limit=MAX_SAMPLES,
+        )
+    doubts = []
+    if 0 < max(max(gpu.busy_bps) for gpu in by_identity.values()) <= BPS // 100:
+        doubts.append(
+            "No GPU was more than 1 % busy. If 1 means fully busy in the trace,"
+            f" {table.ratio_remedy}."
+        )
+    if interval >= LONG_INTERVAL_MS:
+        doubts.append(
+            f"The trace has a sample every {interval // 60_000:,} minutes.{if_milliseconds}"
         )
     return Trace(
         name=name,
         series=tuple(
-            _series(identity, one, interval) for identity, one in sorted(by_identity.items())
+            _series(identity, gpu, intervals[identity])
+            for identity, gpu in sorted(by_identity.items())
         ),
         rows=rows,
         repeated_rows=repeated,
         rows_without_value=without_value,
         left_out=left_out,
         interval_ms=interval,
+        doubts=tuple(doubts),
     )
-
-
-def _parsed(lines: Iterable[str]) -> Iterator[tuple[int, int, int | None, str]]:
-    """Yield (row, at in ms, busy in bps, identity) for each data row."""
-    rows = Rows(lines, COLUMNS)
-    values = _Values(rows.unit_of("value", {"": 100, "%": 100, "percent": 100, "ratio": 1}))
-    unit_us = rows.unit_of("timestamp_anon", TIME_UNITS)
-    moments = _Moments(TimeColumn("timestamp_anon", unit_us, rows.separator))
-    for row, (busy, at, identity) in rows:
-        try:
-            at_ms = moments.parse(at, row)
-        except TableRefused:
-            if rows.is_total() or rows.is_repeated_header():
-                continue
-            raise
-        yield row, at_ms, values.parse(busy, row), identity.strip()
 
 
 def _check_identity(identity: str, row: int) -> None:
     if not 0 < len(identity) <= MAX_IDENTITY_CHARS:
         raise TableRefused(
-            f"container_ip has {len(identity)} characters, allowed are 1 to {MAX_IDENTITY_CHARS}",
+            f"the GPU's name has {len(identity)} characters, allowed are 1 to {MAX_IDENTITY_CHARS}",
             row=row,
             value=shown(identity),
             limit=MAX_IDENTITY_CHARS,
         )
     if any("\udc80" <= one <= "\udcff" for one in identity):
         raise TableRefused(
-            f"container_ip {shown(identity)} is not UTF-8: save the file as UTF-8",
+            f"the GPU's name {shown(identity)} is not UTF-8: save the file as UTF-8",
             row=row,
             value=shown(identity),
         )
     if not identity.isprintable():
         raise TableRefused(
-            f"container_ip {shown(identity)} contains unprintable characters",
+            f"the GPU's name {shown(identity)} contains unprintable characters",
             row=row,
             value=shown(identity),
         )
@@ -351,17 +312,25 @@ def _common_gap(times: Iterable[array[int]]) -> tuple[int, int, int]:
     raise AssertionError("the median lies within its group")
 
 
-def _series(identity: str, one: _Rows, file_interval: int) -> TraceSeries:
+def _interval(one: _Rows, file_interval: int) -> int:
     gap, alike, gaps = _common_gap([one.at_ms])
     is_own = gaps >= MIN_OWN_GAPS and 2 * alike > gaps and gap <= MAX_INTERVAL_MS
-    interval = max(gap if is_own else file_interval, MIN_SAMPLE_INTERVAL_MS)
+    return max(gap if is_own else file_interval, MIN_SAMPLE_INTERVAL_MS)
+
+
+def _pieces(interval: int) -> int:
+    """The number of samples that replace one of this interval."""
+    return -(-interval // MAX_SAMPLE_INTERVAL_MS)
+
+
+def _series(identity: str, one: _Rows, interval: int) -> TraceSeries:
     series = TraceSeries(identity, one.at_ms, one.busy_bps, min(interval, MAX_SAMPLE_INTERVAL_MS))
     return series if interval <= MAX_SAMPLE_INTERVAL_MS else _held(series, interval)
 
 
 def _held(series: TraceSeries, interval: int) -> TraceSeries:
     """Repeat each sample at equal distances, so that the interval is short enough to register."""
-    pieces = -(-interval // MAX_SAMPLE_INTERVAL_MS)
+    pieces = _pieces(interval)
     at_ms, busy_bps = array("q"), array("H")
     for (at, following), busy in zip(pairwise(series.at_ms), series.busy_bps, strict=False):
         gap = following - at

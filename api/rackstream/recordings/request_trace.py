@@ -1,9 +1,8 @@
-"""Recorded traces of language-model requests, with the columns `TIMESTAMP` (UTC), `ContextTokens`
-and `GeneratedTokens`. Rows and columns may be in any order.
+"""Recorded traces of language-model requests. Rows and columns may be in any order.
 
-A row without tokens is no request; such rows are counted. The trace is rejected, with the row and
-the violated rule, if a field is invalid or out of range. Requests with equal times keep the file's
-order.
+A row with no or 0 tokens is no request; such rows are counted. The trace is rejected, with the row
+and the violated rule, if a field is invalid or out of range. Requests with equal times keep the
+file's order.
 """
 
 from __future__ import annotations
@@ -16,12 +15,24 @@ from operator import gt
 from typing import Final, overload
 
 from rackstream.errors import TableRefused
+from rackstream.tables.columns import Column
 from rackstream.tables.header import shown
-from rackstream.tables.numbers import has_no_reading, parse_count
+from rackstream.tables.layout import NO_LAYOUT, Layout
+from rackstream.tables.numbers import ambiguous_mark, has_no_reading, parse_count
 from rackstream.tables.rows import Rows
-from rackstream.tables.times import TIME_UNITS, TimeColumn
+from rackstream.tables.times import TIME_NAMES, TimedRows
 
-COLUMNS: Final = ("TIMESTAMP", "ContextTokens", "GeneratedTokens")
+COLUMNS: Final = (
+    Column("time", ("TIMESTAMP", *TIME_NAMES)),
+    Column("input", (
+        "ContextTokens", "prompt tokens", "input tokens", "tokens prompt", "request tokens",
+        "input length", "num prefill tokens",
+    )),
+    Column("output", (
+        "GeneratedTokens", "completion tokens", "output tokens", "tokens completion",
+        "response tokens", "output length", "num decode tokens",
+    )),
+)  # fmt: skip
 
 MAX_TOKENS: Final = 1_000_000
 """The limit for a prompt and for a response; no model supports more."""
@@ -30,6 +41,9 @@ MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
 """The longest trace, from the first request to the last: a month."""
 
 _MILLION: Final = 1_000_000
+
+_FIRST_UNIX_TIME_US: Final = 10**9 * _MILLION
+"""Smaller numbers count from the start of a recording, in a unit that they do not show."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,11 +96,13 @@ class LlmTrace:
     Attributes:
         name: The file's name, or `self-made`.
         rows_without_tokens: The number of rows that are no request, because tokens are missing.
+        doubts: Sentences about units that may have been misunderstood.
     """
 
     name: str
     requests: Sequence[LlmRequest]
     rows_without_tokens: int = 0
+    doubts: tuple[str, ...] = ()
 
     @property
     def span_us(self) -> int:
@@ -102,7 +118,7 @@ class LlmTrace:
         return sum(request.generated_tokens for request in self.requests)
 
 
-def read_llm_trace(lines: Iterable[str], name: str) -> LlmTrace:
+def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> LlmTrace:
     """Parse the lines of a CSV file, header first.
 
     Raises:
@@ -110,8 +126,11 @@ def read_llm_trace(lines: Iterable[str], name: str) -> LlmTrace:
     """
     at_us, context, generated = array("q"), array("i"), array("i")
     without_tokens = 0
-    for at, read, written in _parsed(lines):
-        if read is None or written is None:
+    rows = Rows(lines, COLUMNS, layout)
+    timed, inputs, outputs = TimedRows(rows), _Tokens(rows, "input"), _Tokens(rows, "output")
+    for row, at, cells in timed:
+        read, written = inputs.parse(cells[1], row), outputs.parse(cells[2], row)
+        if not read or not written:
             without_tokens += 1
             continue
         at_us.append(at)
@@ -122,9 +141,12 @@ def read_llm_trace(lines: Iterable[str], name: str) -> LlmTrace:
         raise TableRefused(rule, row=2)
     first = min(at_us)
     span = max(at_us) - first
+    remedy = timed.milliseconds_remedy if first < _FIRST_UNIX_TIME_US else ""
+    if_milliseconds = f" If the times are milliseconds, {remedy}." if remedy else ""
     if span > MAX_SPAN_US:
         raise TableRefused(
-            f"it spans {span // _MILLION} seconds, at most {MAX_SPAN_US // _MILLION} are allowed",
+            f"it spans {span // _MILLION} seconds, at most {MAX_SPAN_US // _MILLION} are allowed:"
+            f" split the file.{if_milliseconds}",
             value=span,
             limit=MAX_SPAN_US,
         )
@@ -135,32 +157,19 @@ def read_llm_trace(lines: Iterable[str], name: str) -> LlmTrace:
             for column in (at_us, context, generated)
         )
     since_first = array("q", (at - first for at in at_us))
-    return LlmTrace(name, CompactRequests(since_first, context, generated), without_tokens)
-
-
-def _parsed(lines: Iterable[str]) -> Iterator[tuple[int, int | None, int | None]]:
-    """Yield the time in microseconds since 1970 and the tokens of each row; None: no reading."""
-    rows = Rows(lines, COLUMNS)
-    times = TimeColumn(COLUMNS[0], rows.unit_of(COLUMNS[0], TIME_UNITS), rows.separator)
-    for column in COLUMNS[1:]:
-        rows.unit_of(column, {"": None, "tokens": None})
-    context, generated = (_Tokens(column, rows.separator) for column in COLUMNS[1:])
-    for row, (at, read, written) in rows:
-        try:
-            at_us = times.parse(at, row)
-        except TableRefused:
-            if rows.is_total() or rows.is_repeated_header():
-                continue
-            raise
-        yield at_us, context.parse(read, row), generated.parse(written, row)
+    doubt = f"The requests' times were read as seconds: {span // _MILLION:,} in all."
+    doubts = (doubt + if_milliseconds,) if remedy else ()
+    return LlmTrace(name, CompactRequests(since_first, context, generated), without_tokens, doubts)
 
 
 class _Tokens:
     """Parses the numbers of one column, and caches the results: at most MAX_TOKENS."""
 
-    def __init__(self, column: str, separator: str) -> None:
-        self._column = column
-        self._separator = separator
+    def __init__(self, rows: Rows, key: str) -> None:
+        rows.unit_of(key, {"": None, "tokens": None})
+        self._column = rows.place(key).name
+        self._separator = rows.separator
+        self._layout = rows.layout
         self._known: dict[str, int | None] = {}
 
     def parse(self, text: str, row: int) -> int | None:
@@ -172,18 +181,21 @@ class _Tokens:
     def _parse(self, text: str, row: int) -> int | None:
         if has_no_reading(text):
             return None
-        number = parse_count(text, self._separator)
+        number = parse_count(text, self._separator, self._layout.decimal_mark)
         if number is None:
+            remedy = self._layout.remedy("decimal=point", "decimal=comma")
+            is_open = ambiguous_mark(text) and self._layout.decimal_mark is None
             raise TableRefused(
-                f"{self._column} {shown(text)} is not an integer without separators",
+                f"{self._column} {shown(text)} is not an integer without separators"
+                + (f": {remedy}" if is_open else ""),
                 row=row,
                 value=text,
             )
-        if not 1 <= number <= MAX_TOKENS:
+        if number > MAX_TOKENS:
             raise TableRefused(
-                f"{self._column} {number} is outside 1 to {MAX_TOKENS}",
+                f"{self._column} {number} is outside 0 to {MAX_TOKENS}",
                 row=row,
                 value=number,
-                limit=[1, MAX_TOKENS],
+                limit=[0, MAX_TOKENS],
             )
         return number

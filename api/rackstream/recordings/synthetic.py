@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from random import Random
 
 from rackstream.errors import OutOfRange
-from rackstream.recordings.gpu_trace import COLUMNS, Trace, read_trace
+from rackstream.recordings.gpu_trace import Trace, read_trace
 from rackstream.recordings.request_trace import LlmRequest, LlmTrace
 
 SELF_MADE = "self-made"
@@ -89,7 +89,7 @@ def _arrivals(chance: Random, requests: int, span_us: int) -> Iterator[int]:
 
 
 def _rows(gpus: int, ticks: int, interval: int) -> Iterator[str]:
-    yield ",".join(COLUMNS) + "\n"
+    yield "value,timestamp_anon,container_ip\n"
     for gpu in range(gpus):
         chance = Random(_SEED + gpu)  # noqa: S311 - invented data, nothing secret
         # Every fifth container starts late and stops early.

@@ -86,6 +86,9 @@ class AgentSettings(KeySettings):
     trace: Path | None = None
     """File with the recorded trace: CSV or .xlsx (docs/files.md)."""
 
+    trace_layout: str = ""
+    """How to read the trace, where it does not say: `time=NAME,value=NAME` (docs/files.md)."""
+
     anchor_ms: int | None = Field(None, ge=0, le=2**53 - 1)
     """Time of the trace's first sample, in Unix milliseconds. Default: as recorded."""
 

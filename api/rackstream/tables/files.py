@@ -6,15 +6,21 @@ import gzip
 import zlib
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE, BOM_UTF32_LE
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
-from io import TextIOWrapper
+from io import BufferedReader, TextIOWrapper
 from pathlib import Path
 from typing import Final
 
 from rackstream.errors import TableRefused
-from rackstream.tables.workbook import workbook_lines
+from rackstream.tables.columns import Column, with_layout
+from rackstream.tables.layout import NO_LAYOUT, Layout
+from rackstream.tables.workbook import workbook_sheets
 
 MAX_ROWS: Final = 50_000_000
+
+MAX_BYTES: Final = 10**10
+"""The size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
 """Longer lines are split, which gives them the wrong number of cells."""
@@ -22,6 +28,7 @@ _MAX_LINE: Final = 2**20
 _SNIFFED_BYTES: Final = 512
 _GZIP: Final = b"\x1f\x8b"
 _ZIP: Final = b"PK\x03\x04"
+_DAMAGED: Final = (EOFError, zlib.error, gzip.BadGzipFile)
 
 _OTHER_FORMATS: Final = {
     b"\xd0\xcf\x11\xe0": "an old Excel workbook (.xls), or one with a password",
@@ -34,45 +41,94 @@ _OTHER_FORMATS: Final = {
 }
 
 
-def table_lines(path: Path, columns: Sequence[str]) -> Iterator[str]:
-    """The lines of a table as CSV. The file's content decides how it is read, not its name.
+def table_lines(path: Path, columns: Sequence[Column], layout: Layout = NO_LAYOUT) -> Iterator[str]:
+    """The lines of a file's only table. See `open_tables`."""
+    with open_tables(path, columns, layout) as tables:
+        if len(tables) > 1:
+            first, second, *_ = tables
+            raise TableRefused(
+                f"the sheets {first!r} and {second!r} both have the columns:"
+                f" {layout.remedy(f'sheet={first}', f'sheet={second}')}",
+                value=len(tables),
+                limit=1,
+            )
+        yield from next(iter(tables.values()))
 
-    `columns` selects the sheet of a workbook. Bytes that are not UTF-8 become surrogates, so that
-    only cells that are used need to be readable.
+
+@contextmanager
+def open_tables(
+    path: Path, columns: Sequence[Column], layout: Layout = NO_LAYOUT
+) -> Iterator[dict[str, Iterator[str]]]:
+    """The lines, as CSV, of each sheet that has `columns`, by its title; "" for a CSV file.
+
+    The file's content decides how it is read, not its name. Bytes that are not UTF-8 become
+    surrogates, so that only cells that are used need to be readable.
 
     Raises:
         TableRefused: The file cannot be read, is damaged, too long or no table; names the row.
     """
-    row = 1
     try:
         with path.open("rb") as file:
-            is_compressed = file.peek(2).startswith(_GZIP)
-            content = gzip.GzipFile(fileobj=file) if is_compressed else file
-            start = content.peek(_SNIFFED_BYTES)[:_SNIFFED_BYTES]
-            if start.startswith(_ZIP):
-                if is_compressed or not file.seekable():
-                    raise TableRefused("a compressed workbook: unpack it first")
-                yield from workbook_lines(file, columns)
-                return
-            for magic, what in _OTHER_FORMATS.items():
-                if start.startswith(magic):
-                    raise TableRefused(f"the file is {what}: save it as .xlsx or CSV")
-            encoding = _encoding(start)
-            errors = "surrogateescape" if encoding.startswith("utf-8") else "strict"
-            with TextIOWrapper(content, encoding=encoding, errors=errors, newline="") as text:
-                for line in iter(partial(text.readline, _MAX_LINE), ""):
-                    if row > MAX_ROWS:
-                        raise TableRefused(
-                            f"more than {MAX_ROWS:,} rows: split the file", row=row, limit=MAX_ROWS
-                        )
-                    yield line
-                    row += 1
-    except UnicodeDecodeError as error:
-        raise TableRefused(f"not {error.encoding}: save the file as UTF-8", row=row) from None
-    except (EOFError, zlib.error, gzip.BadGzipFile) as error:
-        raise TableRefused(f"the compressed file is damaged: {error}", row=row) from None
+            if file.peek(len(_ZIP)).startswith(_ZIP) and file.seekable():
+                with workbook_sheets(file, with_layout(columns, layout), layout) as sheets:
+                    yield sheets
+            else:
+                yield {"": _text_lines(file)}
     except OSError as error:
         raise TableRefused(f"{path} cannot be read: {error}", value=str(path)) from None
+
+
+def _text_lines(file: BufferedReader) -> Iterator[str]:
+    row = 1
+    try:
+        if file.seekable():
+            _check_size(_unpacked(file))
+            file.seek(0)
+        content = _unpacked(file)
+        start = content.peek(_SNIFFED_BYTES)[:_SNIFFED_BYTES]
+        if start.startswith(_ZIP):
+            raise TableRefused("a compressed workbook: unpack it first")
+        for magic, what in _OTHER_FORMATS.items():
+            if start.startswith(magic):
+                raise TableRefused(f"the file is {what}: save it as .xlsx or CSV")
+        encoding = _encoding(start)
+        errors = "surrogateescape" if encoding.startswith("utf-8") else "strict"
+        with TextIOWrapper(content, encoding=encoding, errors=errors, newline="") as text:
+            for line in iter(partial(text.readline, _MAX_LINE), ""):
+                if row > MAX_ROWS:
+                    raise _too_long()
+                yield line
+                row += 1
+    except UnicodeDecodeError as error:
+        raise TableRefused(f"not {error.encoding}: save the file as UTF-8", row=row) from None
+    except _DAMAGED as error:
+        raise TableRefused(f"the compressed file is damaged: {error}", row=row) from None
+
+
+def _unpacked(file: BufferedReader) -> BufferedReader | gzip.GzipFile:
+    return gzip.GzipFile(fileobj=file) if file.peek(2).startswith(_GZIP) else file
+
+
+def _check_size(content: BufferedReader | gzip.GzipFile) -> None:
+    """Count the lines first, which is about fifty times as fast as parsing them."""
+    size = rows = 0
+    # Damage is reported by the pass that knows its row.
+    with suppress(*_DAMAGED):
+        for chunk in iter(partial(content.read, _MAX_LINE), b""):
+            size += len(chunk)
+            rows += chunk.count(b"\n") or chunk.count(b"\r")
+            if rows > MAX_ROWS:
+                raise _too_long()
+            if size > MAX_BYTES:
+                raise TableRefused(
+                    f"more than {MAX_BYTES:,} bytes unpacked: split the file", limit=MAX_BYTES
+                )
+
+
+def _too_long() -> TableRefused:
+    return TableRefused(
+        f"more than {MAX_ROWS:,} rows: split the file", row=MAX_ROWS + 1, limit=MAX_ROWS
+    )
 
 
 def _encoding(start: bytes) -> str:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.errors import TableRefused
+from rackstream.tables.columns import Column, HeaderCells, Place
+from rackstream.tables.layout import Layout
 
 HEADER_ROWS: Final = 50
 """The header is one of the first 50 rows."""
@@ -16,8 +18,9 @@ HEADER_ROWS: Final = 50
 SEPARATORS: Final = (",", ";", "\t", "|")
 
 _SHOWN_CHARS: Final = 60
-_FILLING: Final = re.compile(r"[\s_.#\ufeff-]+")
-_UNIT: Final = re.compile(r"(.*?)\s*(?:\((.*)\)|\[(.*)\]|(%))")
+_SHOWN_NAMES: Final = 8
+_DATA: Final = re.compile(r"\W{0,3}\d")
+"""Times, numbers and addresses begin with a digit. Names hardly do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,84 +30,136 @@ class Header:
     Attributes:
         separator: What separates the cells.
         row: The header's row, from 1.
-        last_row: The same, or that of a row with units below.
+        last_row: The row above the data: the header's, or one with units below it.
         names: All cells of the header.
-        places: For each wanted column the positions of its name, exactly one in a valid table.
-        units: For each wanted column its unit: "%" for `value (%)`; "" if there is none.
+        places: Where each wanted column may be. A usable column has exactly one place.
     """
 
     separator: str
     row: int
     last_row: int
     names: tuple[str, ...]
-    places: tuple[tuple[int, ...], ...]
-    units: tuple[str, ...]
+    places: dict[Column, tuple[Place, ...]]
+
+    @classmethod
+    def find(cls, lines: Sequence[str], columns: Sequence[Column]) -> Header:
+        """The best header within a table's first lines. It may lack columns."""
+        required = [column for column in columns if column.is_required]
+        if all(column.position for column in required):
+            return cls._above_data(lines, columns, required)
+        headers = (
+            cls.of(names, columns, separator, row)
+            for separator in SEPARATORS
+            for row, names in _rows(lines, separator)
+        )
+        best = max(headers, key=cls._score, default=cls.of((), columns))
+        below = ((row, cells) for row, cells in _rows(lines, best.separator) if row > best.row)
+        return best._with_units(*next(below, (0, []))) if best.is_complete else best
+
+    @classmethod
+    def of(
+        cls, names: Sequence[str], columns: Sequence[Column], separator: str = ",", row: int = 1
+    ) -> Header:
+        cells = HeaderCells(names)
+        places = {column: cells.find(column) for column in columns}
+        return cls(separator, row, row, tuple(names), places)
+
+    @property
+    def required(self) -> list[Place]:
+        """The places of the required columns that were found once."""
+        return [
+            places[0]
+            for column, places in self.places.items()
+            if column.is_required and len(places) == 1
+        ]
 
     @property
     def is_complete(self) -> bool:
-        return all(len(places) == 1 for places in self.places)
+        indexes = {place.index for place in self.required}
+        return len(indexes) == sum(column.is_required for column in self.places)
 
-    @classmethod
-    def find(cls, lines: Sequence[str], columns: Sequence[str]) -> Header:
-        """The header within a table's first lines; the most similar row if none is complete."""
-        best = cls(SEPARATORS[0], 1, 1, (), ((),) * len(columns), ())
-        for separator in SEPARATORS:
-            rows = _rows(lines, separator)
-            for row, names in rows:
-                header = cls._of(separator, row, names, columns)
-                if header.is_complete:
-                    return header._with_units_below(next(rows, None))
-                if not best.names or _count(header) > _count(best):
-                    best = header
-        return best
-
-    def require_complete(self, columns: Sequence[str]) -> None:
+    def require_complete(self, layout: Layout) -> None:
         """Raise TableRefused that names the missing column, or the one that occurs twice."""
         if not self.names:
             raise TableRefused("the file is empty", row=1)
-        for column, places in zip(columns, self.places, strict=True):
-            if len(places) != 1:
-                found = f"occurs {len(places)} times" if places else "is missing"
+        for column, places in self.places.items():
+            if len(places) != 1 and (column.is_required or column.given is not None):
                 raise TableRefused(
-                    f"column {column} {found}; the header is"
-                    f" {shown(self.separator.join(self.names))}, expected are the columns"
-                    f" {', '.join(columns)}",
-                    row=self.row,
-                    value=len(places),
-                    limit=1,
+                    self._fault(column, layout), row=self.row, value=len(places), limit=1
                 )
+        if not self.is_complete:
+            raise TableRefused(
+                f"one column of {self._shown} matches two keys: name each in {layout.option}",
+                row=self.row,
+            )
+
+    @property
+    def _shown(self) -> str:
+        return shown(self.separator.join(self.names), 3 * _SHOWN_CHARS)
+
+    def _fault(self, column: Column, layout: Layout) -> str:
+        name, places = column.given or column.names[0], self.places[column]
+        if places:
+            listed = ", ".join(shown(place.name) for place in places[:_SHOWN_NAMES])
+            settings = (f"{column.key}=NAME", f"{column.key}=#{places[0].index + 1}")
+            return (
+                f"column {name} occurs {len(places)} times ({listed}): {layout.remedy(*settings)}"
+            )
+        if column.given is not None:
+            return f"column {shown(name)} is missing; the header is {self._shown}"
+        if not self.required and any(map(_DATA.match, self.names)):
+            keys = ",".join(f"{other.key}=#N" for other in self.places if other.is_required)
+            return (
+                f"the file has no header, it begins with {self._shown}: {layout.remedy(keys)},"
+                " where N counts the columns from 1"
+            )
+        remedy = layout.remedy(f"{column.key}=NAME")
+        return f"column {name} is missing; the header is {self._shown}: {remedy}"
+
+    def _score(self) -> tuple[bool, int, int, int]:
+        """Higher for more columns, then for more usual names. Of equals, the first row counts."""
+        found = {places[0].index for places in self.places.values() if places}
+        ranks = sum(place.rank for place in self.required)
+        if self.is_complete:
+            return True, -ranks, len(found), 0
+        return False, len(found), len(self.names) > 1, -self.row
 
     @classmethod
-    def _of(cls, separator: str, row: int, names: Sequence[str], columns: Sequence[str]) -> Header:
-        plain, units = zip(*map(_name_and_unit, names), strict=True)
-        places = tuple(
-            # Where names differ in case alone, the exact one counts.
-            _places(names, column) or _places(plain, _name_and_unit(column)[0])
-            for column in columns
-        )
-        own = tuple(units[one[0]] if one else "" for one in places)
-        return cls(separator, row, row, tuple(names), places, own)
+    def _above_data(
+        cls, lines: Sequence[str], columns: Sequence[Column], required: Sequence[Column]
+    ) -> Header:
+        """For columns that are given by position: the row above the first data, if any."""
+        # Commas come last because they also occur within numbers.
+        for separator in reversed(SEPARATORS):
+            above: list[str] = []
+            for row, cells in _rows(lines, separator):
+                if len(cells) < max(2, *(column.position for column in required)):
+                    continue
+                if any(_DATA.match(cells[column.position - 1]) for column in required):
+                    names = [*above, *(f"#{index + 1}" for index in range(len(above), len(cells)))]
+                    header = cls.of(names, columns, separator, max(row - 1, 1))
+                    return replace(header, last_row=row - 1)
+                above = cells
+        _, first = next(_rows(lines, SEPARATORS[0]), (1, []))
+        return cls.of(first, columns)
 
-    def _with_units_below(self, following: tuple[int, Sequence[str]] | None) -> Header:
-        """The first row is one of units if no wanted cell in it has a digit."""
-        if following is None:
+    def _with_units(self, row: int, below: Sequence[str]) -> Header:
+        """The row below the header is one of units if no required cell in it has a digit."""
+        if len(below) <= max(place.index for place in self.required):
             return self
-        row, fields = following
-        if len(fields) <= max(self.places)[0]:
+        cells = "".join(below[place.index].strip(" ()[]") for place in self.required)
+        if not cells or any(map(str.isdigit, cells)):
             return self
-        cells = [fields[place].strip(" ()[]") for (place,) in self.places]
-        if not any(cells) or any(map(str.isdigit, "".join(cells))):
-            return self
-        units = tuple(
-            below if below.strip("-") else unit
-            for below, unit in zip(cells, self.units, strict=True)
-        )
-        return Header(self.separator, self.row, row, self.names, self.places, units)
+        places = {
+            column: tuple(place.with_unit_from(below) for place in places)
+            for column, places in self.places.items()
+        }
+        return replace(self, last_row=row, places=places)
 
 
-def shown(text: str) -> str:
+def shown(text: str, length: int = _SHOWN_CHARS) -> str:
     """A text for an error message, shortened to 60 characters."""
-    return repr(text if len(text) <= _SHOWN_CHARS else f"{text[: _SHOWN_CHARS - 3]}...")
+    return repr(text if len(text) <= length else f"{text[: length - 3]}...")
 
 
 def _rows(lines: Sequence[str], separator: str) -> Iterator[tuple[int, list[str]]]:
@@ -117,20 +172,5 @@ def _rows(lines: Sequence[str], separator: str) -> Iterator[tuple[int, list[str]
             return
         except csv.Error:
             continue
-        if any(map(str.strip, fields)):
+        if any(map(str.strip, fields)) and not fields[0].lstrip("\ufeff").startswith("sep="):
             yield reader.line_num, fields
-
-
-def _name_and_unit(text: str) -> tuple[str, str]:
-    """`("value", "%")` for `Value [%]`: without case, spaces, underscores and hyphens."""
-    found = _UNIT.fullmatch(text.strip())
-    name, *units = found.groups() if found else (text,)
-    return _FILLING.sub("", name or "").casefold(), next((one for one in units if one), "").strip()
-
-
-def _places(names: Sequence[str], name: str) -> tuple[int, ...]:
-    return tuple(place for place, one in enumerate(names) if one.strip() == name)
-
-
-def _count(header: Header) -> int:
-    return sum(map(bool, header.places))

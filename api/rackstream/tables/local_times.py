@@ -1,72 +1,100 @@
-"""Parses a column of local times, in which one hour a year is missing and another occurs twice."""
+"""Converts local times, of which one hour a year is missing and another occurs twice."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
+from itertools import pairwise
 from typing import Final
 
 from rackstream.errors import TableRefused
 from rackstream.tables.header import shown
-from rackstream.tables.numbers import plain_number
-from rackstream.tables.times import SECOND_US, TimeColumn
 
-_HAS_OFFSET: Final = re.compile(r":\d\d(?:\.\d+)?(?:Z| UTC|[+-]\d\d(?::?\d\d)?)$")
-_FIRST_UNIX_TIME: Final = 10**9
+DAY_SECONDS: Final = 86_400
 
 
-def parse_local_times(
-    cells: Sequence[tuple[int, str]], name: str, zone: tzinfo | None
-) -> list[int]:
-    """The Unix seconds of a column's cells, which are given with their rows.
+@dataclass(frozen=True, slots=True)
+class ClockTime:
+    """A time as a row gives it.
 
-    Times without an offset are in `zone`. When clocks go back, the order of the rows decides which
-    of two equal times is the earlier. Any row can show whether day or month comes first.
+    Attributes:
+        seconds: What the clock shows, in seconds since it showed 1970.
+        is_absolute: Whether that clock is in UTC, whatever the table's zone.
+        is_repeat: Whether the row says that it is in the second of two equal hours, or the first.
+    """
+
+    row: int
+    text: str
+    seconds: int
+    is_absolute: bool = False
+    is_repeat: bool | None = None
+
+
+def on_clock(seconds: int, zone: tzinfo, *, is_repeat: bool = False) -> datetime:
+    """The moment at which the zone's clocks show `seconds`."""
+    return datetime.fromtimestamp(seconds, UTC).replace(tzinfo=zone, fold=is_repeat)
+
+
+def occurs_twice(seconds: int, zone: tzinfo) -> bool:
+    first, second = on_clock(seconds, zone), on_clock(seconds, zone, is_repeat=True)
+    return first.timestamp() < second.timestamp()
+
+
+def unix_seconds(times: Sequence[ClockTime], name: str, zone: tzinfo | None) -> list[int]:
+    """The Unix second of each time in the column `name`.
+
+    When clocks go back and a row does not say which of two equal times it means, the order of the
+    rows decides.
 
     Raises:
-        TableRefused: A time is invalid, was skipped by the clocks, or has no zone.
+        TableRefused: A time has no zone, was skipped by the clocks, or occurs twice in rows that
+            are not in order.
     """
-    column = TimeColumn(name)
-    for row, text in cells:
-        # This pass only shows the column its notation. The next one reports errors.
-        with suppress(TableRefused):
-            column.parse(text, row)
-    seconds = [column.parse(text, row) // SECOND_US for row, text in cells]
+    seconds = [time.seconds for time in times]
     is_newest_first = bool(seconds) and seconds[0] > seconds[-1]
-    seen: set[datetime] = set()
-    for place in sorted(range(len(cells)), reverse=is_newest_first):
-        row, text = cells[place]
-        if _is_absolute(text, name, row):
+    seen: set[int] = set()
+    repeats: dict[int, ClockTime] = {}
+    for index in sorted(range(len(times)), reverse=is_newest_first):
+        time = times[index]
+        if time.is_absolute:
             continue
         if zone is None:
-            raise TableRefused(
-                f"{name} {shown(text)} has no time zone: name it, as in --zone Europe/Berlin or"
-                " --zone UTC",
-                row=row,
-                value=text,
+            raise _refusal(
+                time, name, "has no time zone: name it, as in --zone Europe/Berlin or --zone UTC"
             )
-        local = datetime.fromtimestamp(seconds[place], UTC).replace(tzinfo=zone)
-        seconds[place] = int(local.replace(fold=local in seen).timestamp())
-        seen.add(local)
-        if datetime.fromtimestamp(seconds[place], zone) != local:
-            raise TableRefused(
-                f"{name} {shown(text)} does not exist in {zone}, where the clocks skip it: is the"
-                " zone right?",
-                row=row,
-                value=text,
+        is_repeat = time.is_repeat
+        if is_repeat is None:
+            is_repeat = time.seconds in seen
+            seen.add(time.seconds)
+            if is_repeat and occurs_twice(time.seconds, zone):
+                repeats[time.seconds // DAY_SECONDS] = time
+        local = on_clock(time.seconds, zone, is_repeat=is_repeat)
+        seconds[index] = int(local.timestamp())
+        if datetime.fromtimestamp(seconds[index], zone).utcoffset() != local.utcoffset():
+            raise _refusal(
+                time,
+                name,
+                f"does not exist in {zone}, where the clocks skip it: is the zone right?",
+            )
+    for day, time in repeats.items():
+        indexes = [i for i, other in enumerate(times) if other.seconds // DAY_SECONDS == day]
+        # Joined files can have a day twice.
+        by_moment = {seconds[i]: times[i].seconds for i in indexes}
+        orders = (list(by_moment), list(by_moment.values()))
+        if not any(_is_sorted(order, is_newest_first) for order in orders):
+            raise _refusal(
+                time,
+                name,
+                f"occurs twice in {zone}, and the rows are not in order of time: sort them, or"
+                " use a column in UTC",
             )
     return seconds
 
 
-def _is_absolute(text: str, name: str, row: int) -> bool:
-    number = plain_number(text)
-    if number is not None and number < _FIRST_UNIX_TIME:
-        raise TableRefused(
-            f"{name} {shown(text)} is a number: format the column as date and time, and save it"
-            " again",
-            row=row,
-            value=text,
-        )
-    return number is not None or _HAS_OFFSET.search(text.strip()) is not None
+def _is_sorted(seconds: Sequence[int], is_descending: bool) -> bool:
+    return all(a >= b if is_descending else a <= b for a, b in pairwise(seconds))
+
+
+def _refusal(time: ClockTime, name: str, rule: str) -> TableRefused:
+    return TableRefused(f"{name} {shown(time.text)} {rule}", row=time.row, value=time.text)

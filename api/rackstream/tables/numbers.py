@@ -9,16 +9,17 @@ from typing import Final
 
 from rackstream.domain.amounts import both_readings, parse_amount
 from rackstream.errors import Malformed, TableRefused
+from rackstream.tables.layout import NO_LAYOUT, Layout
 
 _NO_READING: Final = frozenset({
     "", "–", "—", "?", "na", "n/a", "nan", "null", "none", "nil", "inf", "infinity",
+    "n/e", "n.a.", "<na>", "undefined", "not supported", "unknown error", "gpu is lost",
 })  # fmt: skip
 
 # No-break spaces, also from files in Windows' code pages (see `table_lines`).
 _SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\udca0", " "))
 
 _PLAIN: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,6})?")
-_ONE_GROUP: Final = re.compile(r"\d{1,3},\d{3}")
 _COMMA: Final = re.compile(r"([+-]?\d+),(\d+(?:[eE][+-]?\d{1,6})?)")
 _GROUPS: Final = re.compile(r"\d{1,3}([,. '])\d{3}(?:\1\d{3})+")
 
@@ -26,22 +27,32 @@ _ROUNDED: Final = re.compile(r"\d(?:[.,]\d{1,5})?[eE]\+?\d\d")
 _ROUNDED_FROM: Final = 10**11
 
 _LONG: Final = 20
+_MILLIONTH: Final = Decimal("0.000001")
+_FLOAT_ERROR: Final = Decimal("1e-15")
+_LONG_FRACTION: Final = re.compile(r"\d{1,15}\.\d{7,40}")
 
-# What shows the notation of a column's amounts.
+# What shows the notation of a column's amounts. A mark that occurs twice separates thousands.
 _DECIMAL_COMMA: Final = re.compile(
-    r"\d+,(?:\d{1,2}|\d{4,})|\d{4,},\d+|0+,\d+|\d{1,3}(?:[. ]\d{3})+,\d+"
+    r"\d+,(?:\d{1,2}|\d{4,})|\d{4,},\d+|0+,\d+|\d{1,3}(?:[. '’]\d{3})+,\d+"
+    r"|\d{1,3}(?:\.\d{3}){2,}|\d,\d+[eE][+-]?\d+"
 )
 _DECIMAL_POINT: Final = re.compile(
-    r"\d+\.(?:\d{1,2}|\d{4,})|\d{4,}\.\d+|0+\.\d+|\d{1,3}(?:[, ]\d{3})+\.\d+"
+    r"\d+\.(?:\d{1,2}|\d{4,})|\d{4,}\.\d+|0+\.\d+|\d{1,3}(?:[, '’]\d{3})+\.\d+"
+    r"|\d{1,3}(?:,\d{3}){2,}|\d\.\d+[eE][+-]?\d+"
 )
 _AMBIGUOUS: Final = re.compile(r"[1-9]\d{0,2}([.,])\d{3}")
-_BOTH_MARKS: Final = re.compile(r"\d{1,3}(?:,\d{3})+\.\d+")
+_GROUPED: Final = re.compile(r"[1-9]\d{0,2}([, '’])\d{3}(?:\1\d{3})*(?:\.\d+)?")
 _SWAP: Final = str.maketrans(",.", ".,")
+
+
+def with_plain_spaces(text: str) -> str:
+    """The text without surrounding spaces, and with plain ones for those that do not break."""
+    return text.translate(_SPACES).strip()
 
 
 def has_no_reading(text: str) -> bool:
     """Whether a cell is empty or says that there is no value, as "n/a", "NaN" and "#DIV/0!" do."""
-    return text.startswith("#") or text.strip("+- ").casefold() in _NO_READING
+    return text.startswith("#") or text.strip("+- []").casefold() in _NO_READING
 
 
 def plain_number(text: str) -> Decimal | None:
@@ -49,7 +60,7 @@ def plain_number(text: str) -> Decimal | None:
 
     Only for columns whose range excludes thousands: "1,234" is 1.234.
     """
-    spelled = text.translate(_SPACES).strip()
+    spelled = with_plain_spaces(text)
     if _PLAIN.fullmatch(spelled):
         return Decimal(spelled)
     if found := _COMMA.fullmatch(spelled):
@@ -67,7 +78,7 @@ def ambiguous_mark(text: str) -> str | None:
 
 def decimal_mark(text: str) -> str | None:
     """The mark that the number shows to be decimal, as 1234,5 and 0.250 do; None if it does not."""
-    spelled = text.translate(_SPACES).strip()
+    spelled = with_plain_spaces(text)
     if _DECIMAL_POINT.fullmatch(spelled):
         return "."
     return "," if _DECIMAL_COMMA.fullmatch(spelled) else None
@@ -82,64 +93,108 @@ def is_rounded(text: str) -> bool:
     )
 
 
-def parse_count(text: str, separator: str) -> int | None:
-    """A whole number; None for any other text.
+def parse_count(text: str, separator: str, mark: str | None = None) -> int | None:
+    """A whole number; None for any other text. `mark` is the decimal mark, if the user gave it.
 
     Where commas separate the table's cells, a comma within one separates thousands. Elsewhere,
-    2.000 is ambiguous.
+    2.000 and 2,000 are ambiguous.
     """
     spelled = text.strip()
     if spelled.isdecimal() and len(spelled) < _LONG:
         return int(spelled)
-    spelled = spelled.translate(_SPACES)
-    if separator == "," and _ONE_GROUP.fullmatch(spelled):
-        spelled = spelled.replace(",", "")
-    elif separator != "," and ambiguous_mark(spelled) == ".":
+    spelled = with_plain_spaces(spelled)
+    mark = mark or ("." if separator == "," else decimal_mark(spelled))
+    if mark is None and ambiguous_mark(spelled):
         return None
     try:
-        count, rest = divmod(parse_amount(spelled, "count"), 10**6)
+        count, rest = divmod(parse_amount(_with_point(spelled, mark), "count"), 10**6)
     except Malformed:
         return None
     return None if rest else count
 
 
-def parse_amounts(cells: Sequence[tuple[int, str]], column: str, separator: str) -> list[int]:
+def parse_amounts(
+    cells: Sequence[tuple[int, str]],
+    column: str,
+    separator: str,
+    layout: Layout = NO_LAYOUT,
+    *,
+    max_amount: int | None = None,
+    is_rounded_to_nearest: bool = False,
+) -> list[int]:
     """The amounts of a column, given with their rows, in millionths (see `parse_amount`).
 
-    Where commas separate the cells, decimals have a point. Otherwise the column decides: 1000,5
-    shows that commas are decimal, 1.000,5 also that points separate thousands. Without such a
-    number, 1,234 and 1.234 are ambiguous.
+    The layout or the column decides which mark is decimal: 1000,5 and 1.500.000 show that it is
+    the comma. Without such a number, 1,234 is ambiguous, and so is 1.234 unless commas separate
+    the cells.
+
+    Args:
+        max_amount: No real amount is larger, in whole units. If it is 1,000, 8,512 is decimal.
+        is_rounded_to_nearest: Whether more than six decimals are rounded rather than refused.
 
     Raises:
         Malformed: Names the row.
         TableRefused: The column has both decimal points and decimal commas.
     """
-    cells = [(row, text.translate(_SPACES).strip()) for row, text in cells]
-    commas = [row for row, text in cells if _DECIMAL_COMMA.fullmatch(text)]
-    points = [row for row, text in cells if _DECIMAL_POINT.fullmatch(text)]
-    is_comma = separator != "," and bool(commas)
-    if is_comma and points:
-        raise TableRefused(
-            f"{column} has a decimal comma in row {commas[0]} and a decimal point in row"
-            f" {points[0]}: use one of them",
-            row=points[0],
-        )
-    texts = [text.translate(_SWAP) if is_comma else text for _, text in cells]
-    has_thousands = any(map(_BOTH_MARKS.fullmatch, texts))
+    cells = [(row, with_plain_spaces(text)) for row, text in cells]
+    mark = layout.decimal_mark or _mark_of(cells, column, separator, max_amount)
+    remedy = layout.remedy("decimal=point", "decimal=comma")
     amounts = []
-    for (row, typed), text in zip(cells, texts, strict=True):
+    for row, typed in cells:
         field = f"{column} in row {row}"
-        if is_rounded(text):
+        if is_rounded(typed):
             raise Malformed(field, typed, "all digits: a spreadsheet has rounded the number")
-        if _ONE_GROUP.fullmatch(text) and has_thousands:
-            text = text.replace(",", "")
-        elif separator != "," and not points and ambiguous_mark(typed) == ".":
-            readings = both_readings(typed, "," if is_comma else ".")
-            raise Malformed(field, typed, f"{readings}: the point is ambiguous")
+        if mark is None and separator != "," and ambiguous_mark(typed) == ".":
+            expected = f"{both_readings(typed)}: the point is ambiguous; {remedy}"
+            raise Malformed(field, typed, expected)
+        text = _with_point(typed, mark)
+        if _LONG_FRACTION.fullmatch(text):
+            text = _shortened(Decimal(text), is_rounded_to_nearest)
         try:
             amounts.append(parse_amount(text, field))
-        except Malformed:
-            if is_comma:
-                raise Malformed(field, typed, "a number such as 1234,50") from None
-            raise
+        except Malformed as error:
+            expected = str(error.limit)
+            if mark == "," and "six decimals" not in expected:
+                expected = "a number such as 1234,50"
+            elif "," in typed and layout.decimal_mark is None:
+                expected += f"; {remedy}"
+            raise Malformed(field, typed, expected) from None
     return amounts
+
+
+def _shortened(number: Decimal, is_rounded_to_nearest: bool) -> str:
+    """Without the noise of a float: programs write 61.2 as 61.199999999999996."""
+    nearest = number.quantize(_MILLIONTH)
+    is_noise = abs(nearest - number) <= min(number * _FLOAT_ERROR, _MILLIONTH / 100)
+    return f"{nearest if is_rounded_to_nearest or is_noise else number:f}"
+
+
+def _mark_of(
+    cells: Sequence[tuple[int, str]], column: str, separator: str, max_amount: int | None
+) -> str | None:
+    """The decimal mark that a column's amounts show."""
+    rows: dict[str | None, int] = {}
+    for row, text in cells:
+        mark = ambiguous_mark(text)
+        if mark is None or max_amount is None or int(text.replace(mark, "")) <= max_amount:
+            mark = decimal_mark(text)
+        rows.setdefault(mark, row)
+    if "," in rows and "." in rows:
+        raise TableRefused(
+            f"{column} has a decimal comma in row {rows[',']} and a decimal point in row"
+            f" {rows['.']}: use one of them",
+            row=rows["."],
+        )
+    # Where commas separate the cells, one within a cell may be a slip.
+    if "," in rows and separator != ",":
+        return ","
+    return "." if "." in rows else None
+
+
+def _with_point(text: str, mark: str | None) -> str:
+    """A number with a decimal point, and without marks between thousands where they are clear."""
+    swapped = text.translate(_SWAP) if mark == "," else text
+    found = _GROUPED.fullmatch(swapped)
+    if found and (mark is not None or found[1] != ","):
+        return swapped.replace(found[1], "")
+    return swapped

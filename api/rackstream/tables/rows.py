@@ -3,101 +3,185 @@
 from __future__ import annotations
 
 import csv
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Final, TypeVar
 
 from rackstream.errors import TableRefused
+from rackstream.tables.columns import Column, Place, with_layout
 from rackstream.tables.header import HEADER_ROWS, Header, shown
+from rackstream.tables.json_lines import is_json, json_names, json_rows
+from rackstream.tables.layout import NO_LAYOUT, Layout
+
+MAX_EMPTY_ROWS: Final = 1_100_000
+"""More than the rows of a sheet, all of which a spreadsheet may save."""
 
 _TOTALS: Final = frozenset({
-    "total", "totals", "grand total", "sum",
+    "total", "totals", "grand total", "subtotal", "sum",
     "summe", "gesamt", "gesamtsumme", "somme", "totale", "suma", "totaal",
 })  # fmt: skip
-"""What the row that adds up the others is called."""
+_SUMMARIES: Final = _TOTALS | {"average", "avg", "mean", "min", "max", "minimum", "maximum"}
+
+_SHOWN_VALUES: Final = 5
+_ABSENT: Final = -1
+"""The index of the empty cell that is appended to each row for absent columns."""
 
 _Meaning = TypeVar("_Meaning")
 
 
-class Rows:
-    """Iterates once over (row number, cells of `columns`); `columns` has at least two names.
+def is_total(cell: str) -> bool:
+    """Whether a cell is the label of a row that adds up others."""
+    return cell.strip(" :").casefold() in _TOTALS
 
-    Row numbers count the file's lines from 1. Titles above the header, a row of units below it and
-    empty rows are skipped. Columns may be in any order, and the file may have others.
+
+class Rows:
+    """Iterates once over (row number, cells of `columns`); `columns` has at least two entries.
+
+    Row numbers count the file's lines from 1. Titles above the header, a row of units below it,
+    repeated headers, empty rows and rows that the layout filters out are skipped. Columns may be
+    in any order, and the file may have others. The cells of an absent optional column are empty.
 
     Raises:
         TableRefused: A column is missing or occurs twice, a row has too many or too few cells, or
             the file is not CSV.
     """
 
-    def __init__(self, lines: Iterable[str], columns: Sequence[str]) -> None:
-        self._lines = iter(lines)
-        self._start = list(islice(self._lines, HEADER_ROWS))
-        self._columns = columns
-        self._header = Header.find(self._start, columns)
-        self._header.require_complete(columns)
+    def __init__(
+        self, lines: Iterable[str], columns: Sequence[Column], layout: Layout = NO_LAYOUT
+    ) -> None:
+        self.layout = layout
+        rest = iter(lines)
+        start = list(islice(rest, HEADER_ROWS))
+        wanted = with_layout(columns, layout)
+        if is_json(start):
+            self._header = Header.of(json_names(start), wanted)
+            mark = layout.decimal_mark or "."
+            self._records = json_rows(chain(start, rest), self._header.names, mark)
+        else:
+            self._header = Header.find(start, wanted)
+            self._records = self._csv_rows(chain(start[self._header.last_row :], rest))
+        self._header.require_complete(layout)
+        found = [self._header.places[column] for column in wanted]
+        self._places = {
+            column.key: places[0]
+            for column, places in zip(columns, found, strict=False)
+            if len(places) == 1
+        }
+        self._indexes = [places[0].index if len(places) == 1 else _ABSENT for places in found]
+        filtered, self._indexes = self._indexes[len(columns) :], self._indexes[: len(columns)]
+        self._only = [(i, value) for i, (_, value) in zip(filtered, layout.only, strict=True)]
         self._fields: Sequence[str] = ()
 
     @property
     def separator(self) -> str:
         return self._header.separator
 
-    def unit_of(self, column: str, known: Mapping[str, _Meaning]) -> _Meaning:
+    @property
+    def fields(self) -> Sequence[str]:
+        """All cells of the current row."""
+        return self._fields
+
+    def __contains__(self, key: str) -> bool:
+        """Whether the table has the column with this key."""
+        return key in self._places
+
+    def place(self, key: str) -> Place:
+        return self._places[key]
+
+    def other_columns(self) -> dict[int, str]:
+        """The names of the columns that are neither wanted nor filtered by, by their index."""
+        taken = {*self._indexes, *(index for index, _ in self._only)}
+        names = enumerate(map(str.strip, self._header.names))
+        return {index: name for index, name in names if name and index not in taken}
+
+    def select(self, indexes: Iterable[int]) -> None:
+        """Append the cells of these columns to each row."""
+        self._indexes.extend(indexes)
+
+    def unit_of(self, key: str, known: Mapping[str, _Meaning]) -> _Meaning:
         """What `known` says of the column's unit in lower case; "" if the table has none.
 
         Raises TableRefused for another unit.
         """
-        unit = self._header.units[self._columns.index(column)]
-        if unit.casefold() not in known:
+        place = self._places[key]
+        if place.unit.casefold() not in known:
+            units = list(filter(None, known))
             raise TableRefused(
-                f"column {column} is in {shown(unit)}, expected {' or '.join(filter(None, known))}",
+                f"column {shown(place.name)} is in {shown(place.unit)}, expected"
+                f" {' or '.join(units)}. If that is what it holds,"
+                f" {self.layout.remedy(place.setting(key, units[0]))}",
                 row=self._header.last_row,
-                value=unit,
+                value=place.unit,
                 limit=list(known),
             )
-        return known[unit.casefold()]
+        return known[place.unit.casefold()]
 
-    def is_total(self) -> bool:
-        """Whether a cell of the current row says that it adds up others."""
-        return any(cell.strip(" :").casefold() in _TOTALS for cell in self._fields)
+    def is_summary(self) -> bool:
+        """Whether a cell of the current row says "Total", "Average" or the like.
 
-    def is_repeated_header(self) -> bool:
-        """Whether the current row is the header again, as in files that were joined."""
-        return tuple(self._fields) == self._header.names
+        Data can say so too. Ask only about a row that is not valid as data.
+        """
+        return any(cell.strip(" :").casefold() in _SUMMARIES for cell in self._fields)
 
     def __iter__(self) -> Iterator[tuple[int, Sequence[str]]]:
+        names = [*self._header.names, ""]
+        chosen = itemgetter(*self._indexes)
+        header, width = chosen(names), len(self._header.names)
+        empty = 0
+        others: dict[str, None] = {}
+        for row, fields in self._records:
+            if len(fields) != width:
+                fields = self._fitted(fields, row)
+            fields.append("")
+            cells = chosen(fields)
+            if not any(cells) or cells == header:
+                empty += 1
+                if empty > MAX_EMPTY_ROWS:
+                    raise TableRefused(
+                        f"more than {MAX_EMPTY_ROWS:,} empty rows: delete them",
+                        row=row,
+                        limit=MAX_EMPTY_ROWS,
+                    )
+            elif not self._only or all(fields[i].strip() == value for i, value in self._only):
+                self._fields = fields
+                yield row, cells
+            elif len(others) < _SHOWN_VALUES:
+                others[" and ".join(shown(fields[i].strip()) for i, _ in self._only)] = None
+        if others and not self._fields:
+            wanted = " and ".join(f"{name} {shown(value)}" for name, value in self.layout.only)
+            raise TableRefused(f"no row has {wanted}; the first rows have {', '.join(others)}")
+
+    def _csv_rows(self, lines: Iterable[str]) -> Iterator[tuple[int, list[str]]]:
         skipped = self._header.last_row
-        lines = chain(self._start[skipped:], self._lines)
         reader = csv.reader(lines, delimiter=self.separator, strict=True, skipinitialspace=True)
-        chosen: Callable[[Sequence[str]], tuple[str, ...]] = itemgetter(
-            *(place for (place,) in self._header.places)
-        )
-        width = len(self._header.names)
         try:
             for fields in reader:
-                if len(fields) != width and not self._fits(fields, skipped + reader.line_num):
-                    continue
-                cells = chosen(fields)
-                if not any(cells):
-                    continue
-                self._fields = fields
-                yield skipped + reader.line_num, cells
+                yield skipped + reader.line_num, fields
         except csv.Error as error:
-            raise TableRefused(f"not CSV: {error}", row=skipped + reader.line_num) from None
-
-    def _fits(self, fields: Sequence[str], row: int) -> bool:
-        """Whether a row of another length than the header has data. Raises TableRefused."""
-        if not any(map(str.strip, fields)) or (len(fields) == 1 and fields[0].startswith("```")):
-            return False
-        width = len(self._header.names)
-        is_long = any(map(str.strip, fields[width:]))
-        if is_long or len(fields) <= max(self._header.places)[0]:
-            hint = ": a comma separates cells, not decimals" if self.separator == "," else ""
             raise TableRefused(
-                f"{len(fields)} cells, the header has {width}{hint if is_long else ''}",
+                f"not CSV: {error}; check the quotation marks in this row and above it",
+                row=skipped + reader.line_num,
+            ) from None
+
+    def _fitted(self, fields: list[str], row: int) -> list[str]:
+        """A row of another length than the header, at the header's. Raises TableRefused."""
+        width = len(self._header.names)
+        if not any(map(str.strip, fields)) or (len(fields) == 1 and fields[0].startswith("```")):
+            return [""] * width
+        is_long = any(map(str.strip, fields[width:]))
+        needed = [place.index for place in self._header.required] + [i for i, _ in self._only]
+        if is_long or len(fields) <= max(needed):
+            if not is_long:
+                remedy = "complete the row, or delete it if it is a note"
+            elif self.separator == ",":
+                remedy = "a comma separates cells, not decimals; put a cell with one in quotes"
+            else:
+                remedy = f"put a cell that contains {self.separator!r} in quotes"
+            raise TableRefused(
+                f"{len(fields)} cells, the header has {width}: {remedy}",
                 row=row,
                 value=len(fields),
                 limit=width,
             )
-        return True
+        return [*fields, *[""] * width][:width]

@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
 from rackstream.errors import TableRefused
 from rackstream.tables.header import shown
-from rackstream.tables.numbers import ambiguous_mark, decimal_mark, is_rounded, plain_number
+from rackstream.tables.layout import DATE_ORDERS, NO_LAYOUT, Layout
+from rackstream.tables.numbers import (
+    ambiguous_mark,
+    decimal_mark,
+    is_rounded,
+    plain_number,
+    with_plain_spaces,
+)
+from rackstream.tables.rows import Rows
 
 SECOND_US: Final = 1_000_000
 _DAY_US: Final = Decimal(86_400 * SECOND_US)
@@ -21,7 +29,6 @@ MAX_SECONDS: Final = 32_503_680_000
 
 TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
     "": None,
-    "utc": None,
     "s": Decimal(SECOND_US),
     "sec": Decimal(SECOND_US),
     "seconds": Decimal(SECOND_US),
@@ -32,8 +39,15 @@ TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
     "microseconds": Decimal(1),
     "ns": Decimal("0.001"),
     "nanoseconds": Decimal("0.001"),
+    "utc": None,
 }
 """Microseconds of each unit that a column may state; None: the numbers decide."""
+
+TIME_NAMES: Final = (
+    "timestamp", "time", "datetime", "ts", "created at", "created",
+    "start time", "arrival time", "arrived at", "date",
+)  # fmt: skip
+"""What logs and monitoring tools call the column of times."""
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_AS_DAY: Final = 25_569
@@ -41,7 +55,17 @@ _EPOCH_AS_DAY: Final = 25_569
 
 _SHOWN_DECIMALS: Final = 6
 _YEAR_DIGITS: Final = 4
-_MONTHS: Final = 12
+_DAY_FIRST: Final = DATE_ORDERS[0]
+_MONTHS: Final = (
+    "january", "february", "march", "april", "may", "june",
+    "july", "august", "september", "october", "november", "december",
+)  # fmt: skip
+_MAX_DAY: Final = 31
+
+MAX_HELD_ROWS: Final = 200_000
+"""So many rows wait for a later one that shows how their times are written."""
+
+_CACHED_TIMES: Final = 100_000
 
 # Days of the years 2009 to 2069. Seconds since the start of a trace can be as large, but hardly
 # have as many decimals as a spreadsheet shows (5) or stores (10 and more).
@@ -49,35 +73,59 @@ _DAY_NUMBER: Final = re.compile(r"(?:[45]\d|6[01])\d{3}[.,](?:\d{5}|\d{10,})")
 
 _ISO: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d\S*")
 _OTHER: Final = re.compile(
-    r"(\d{1,4})([./-])(\d{1,2})\2(\d{1,4}),?[ T]+(\d{1,2}):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?"
-    r"(?: ?([ap])\.?m\.?)?",
+    r"(?P<date>\d{1,4}(?P<mark>[./-])\d{1,2}(?P=mark)\d{1,4}"
+    r"|\d{1,2}\.?[ -][a-z]{3,9}\.?[ -]\d{2,4}|[a-z]{3,9}\.? \d{1,2},? \d{4}),?[ T]+"
+    r"(?P<hour>\d{1,2}):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)?"
+    r"(?: ?(?P<half>[ap])\.?m\.?)?(?: ?(?P<offset>Z|[+-]\d\d:?\d\d))?",
     re.IGNORECASE,
 )
+_DATE_PART: Final = re.compile(r"[^\W_]+")
+
+
+class AmbiguousTime(TableRefused):
+    """A time has two readings. Another row may show which is right."""
 
 
 class TimeColumn:
     """Parses a column's times as microseconds since 1970. Times without a zone are in UTC.
 
-    The first number decides the unit of all. Dates such as 11/12/2023 need an earlier row that
-    shows whether day or month is first. Without a stated unit, numbers such as 1,020 need an
-    earlier one that shows which mark is decimal; where commas separate the cells, it is the point.
+    The first number decides the unit of all. Dates such as 11/12/2023 need the layout, or an
+    earlier row that shows their order. Without a stated unit, numbers such as 1,020 likewise need
+    to know which mark is decimal; where commas separate the cells, it is the point.
     """
 
-    def __init__(self, name: str, unit_us: Decimal | None = None, separator: str = ",") -> None:
+    def __init__(
+        self,
+        name: str,
+        unit_us: Decimal | None = None,
+        separator: str = ",",
+        layout: Layout = NO_LAYOUT,
+    ) -> None:
         self._name = name
+        self._layout = layout
         self._unit_us = unit_us
         self._has_stated_unit = unit_us is not None
-        self._decimal_mark = "." if separator == "," else None
-        self._is_day_first: bool | None = None
+        self._decimal_mark = layout.decimal_mark or ("." if separator == "," else None)
+        self._orders: Sequence[str] = (layout.dates,) if layout.dates else DATE_ORDERS
+
+    @property
+    def has_assumed_seconds(self) -> bool:
+        """Whether the times are numbers without a unit that were read as seconds."""
+        return not self._has_stated_unit and self._unit_us == SECOND_US
+
+    @property
+    def date_order(self) -> str | None:
+        """The order of day, month and year, once it is known."""
+        return self._orders[0] if len(self._orders) == 1 else None
 
     def parse(self, text: str, row: int) -> int:
         """Raises TableRefused with the row."""
-        spelled = text.strip().removesuffix(" UTC")
+        spelled = text.strip().removesuffix(" UTC").removesuffix(" GMT")
         if not _ISO.fullmatch(spelled):
             number = plain_number(spelled)
             if number is not None:
                 return self._from_number(number, text, row)
-            spelled = self._iso(spelled, text, row)
+            spelled = self._iso(with_plain_spaces(spelled), text, row)
         try:
             at = datetime.fromisoformat(spelled)
         except ValueError:
@@ -95,8 +143,8 @@ class TimeColumn:
                 row=row,
                 value=text,
             )
-        if not self._has_stated_unit:
-            self._check_mark(text, row)
+        if self._layout.decimal_mark or not self._has_stated_unit:
+            number *= 1_000 if self._has_thousands(text, row) else 1
         if self._unit_us is None:
             self._unit_us = _unit_of(number, text)
         # Compared before it is multiplied, because the number may be huge.
@@ -107,16 +155,21 @@ class TimeColumn:
             at_us = _without_rounding(at_us, number) - _EPOCH_AS_DAY * int(_DAY_US)
         return self._checked(at_us, text, row)
 
-    def _check_mark(self, text: str, row: int) -> None:
+    def _has_thousands(self, text: str, row: int) -> bool:
+        """Whether the mark in a number such as 1,020 separates thousands."""
         self._decimal_mark = self._decimal_mark or decimal_mark(text)
         mark = ambiguous_mark(text)
-        if mark is not None and mark != self._decimal_mark:
-            raise TableRefused(
+        if mark is None or mark == self._decimal_mark:
+            return False
+        if self._layout.decimal_mark is None:
+            raise AmbiguousTime(
                 f"{self._name} {shown(text)} is ambiguous: write {text.strip().replace(mark, '')}"
-                f" or {text.strip().replace(mark, '.')}0",
+                f" or {text.strip().replace(mark, '.')}0, or"
+                f" {self._layout.remedy('decimal=point', 'decimal=comma')}",
                 row=row,
                 value=text,
             )
+        return True
 
     def _iso(self, spelled: str, text: str, row: int) -> str:
         """A date with the day, the month or the year first, and any usual separator."""
@@ -127,25 +180,33 @@ class TimeColumn:
                 row=row,
                 value=text,
             )
-        first, mark, second, last = found[1], found[2], found[3], found[4]
-        if len(first) == _YEAR_DIGITS:
-            return _as_iso(found, first, second, last)
-        if mark == "." or int(first) > _MONTHS:
-            is_day_first: bool | None = True
-        elif int(second) > _MONTHS:
-            is_day_first = False
-        else:
-            is_day_first = first == second or self._is_day_first
-        is_other = first != second and self._is_day_first not in (None, is_day_first)
-        if is_day_first is None or is_other or len(last) != _YEAR_DIGITS:
+        parts = _DATE_PART.findall(found["date"])
+        if found["mark"] is None:
+            day, name = sorted(parts[:2])
+            months = (n for n, month in enumerate(_MONTHS, 1) if month.startswith(name.lower()))
+            return _as_iso(found, (parts[2], next(months, 0), int(day)))
+        if len(parts[0]) == _YEAR_DIGITS:
+            return _as_iso(found, (parts[0], int(parts[1]), int(parts[2])))
+        readings = _readings(*parts)
+        if found["mark"] == "." and self._layout.dates is None:
+            readings = {order: date for order, date in readings.items() if order == _DAY_FIRST}
+        if not readings:
+            raise TableRefused(f"{self._name} {shown(text)} does not exist", row=row, value=text)
+        orders = [order for order in self._orders if order in readings]
+        if not orders:
             raise TableRefused(
-                f"{self._name} {shown(text)} is ambiguous: write dates as YYYY-MM-DD HH:MM:SS",
+                f"{self._name} {shown(text)} is not {' or '.join(self._orders)}, as"
+                f" {self._layout.option} or an earlier date says",
                 row=row,
                 value=text,
             )
-        if first != second:
-            self._is_day_first = is_day_first
-        return _as_iso(found, last, *((second, first) if is_day_first else (first, second)))
+        self._orders = orders
+        if len({readings[order] for order in orders}) > 1:
+            remedy = self._layout.remedy(*(f"dates={order}" for order in orders))
+            raise AmbiguousTime(
+                f"{self._name} {shown(text)} is ambiguous: {remedy}", row=row, value=text
+            )
+        return _as_iso(found, readings[orders[0]])
 
     def _checked(self, at_us: int, text: str, row: int) -> int:
         if not 0 <= at_us <= MAX_SECONDS * SECOND_US:
@@ -156,6 +217,74 @@ class TimeColumn:
                 limit=[0, MAX_SECONDS],
             )
         return at_us
+
+
+class TimedRows:
+    """Iterates once over (row, microseconds, cells) of rows whose first column is `time`.
+
+    Summaries are skipped. Any of the first rows can show how the times are written.
+    """
+
+    def __init__(self, rows: Rows) -> None:
+        self._rows = rows
+        unit_us = rows.unit_of("time", TIME_UNITS)
+        self._column = TimeColumn(rows.place("time").name, unit_us, rows.separator, rows.layout)
+
+    @property
+    def milliseconds_remedy(self) -> str:
+        """What to do if the times that were read are milliseconds; "" if they cannot be."""
+        if not self._column.has_assumed_seconds:
+            return ""
+        return self._rows.layout.remedy(self._rows.place("time").setting("time", "ms"))
+
+    def __iter__(self) -> Iterator[tuple[int, int, Sequence[str]]]:
+        parse = self._column.parse
+        known: dict[str, int] = {}
+        held: list[tuple[int, Sequence[str]]] = []
+        for row, cells in self._rows:
+            at_us = known.get(cells[0])
+            if at_us is None:
+                try:
+                    at_us = parse(cells[0], row)
+                except AmbiguousTime:
+                    pass
+                except TableRefused:
+                    if self._rows.is_summary():
+                        continue
+                    raise
+                else:
+                    if len(known) == _CACHED_TIMES:
+                        known.clear()
+                    known[cells[0]] = at_us
+            if at_us is not None and not held:
+                yield row, at_us, cells
+                continue
+            held.append((row, cells))
+            if len(held) == MAX_HELD_ROWS or (at_us is not None and self._is_clear(*held[0])):
+                yield from ((row, parse(cells[0], row), cells) for row, cells in held)
+                held.clear()
+        yield from ((row, parse(cells[0], row), cells) for row, cells in held)
+
+    def _is_clear(self, row: int, cells: Sequence[str]) -> bool:
+        try:
+            self._column.parse(cells[0], row)
+        except AmbiguousTime:
+            return False
+        return True
+
+
+def _readings(first: str, second: str, last: str) -> dict[str, tuple[str, int, int]]:
+    """The year, month and day in each order that gives a date."""
+    orders = zip(
+        DATE_ORDERS,
+        ((last, second, first), (last, first, second), (first, second, last)),
+        strict=True,
+    )
+    return {
+        order: (year, int(month), int(day))
+        for order, (year, month, day) in orders
+        if len(year) in (2, _YEAR_DIGITS) and int(month) <= len(_MONTHS) and int(day) <= _MAX_DAY
+    }
 
 
 def _unit_of(number: Decimal, text: str) -> Decimal:
@@ -173,9 +302,14 @@ def _without_rounding(at_us: int, days: Decimal) -> int:
     return (at_us + step // 2) // step * step
 
 
-def _as_iso(found: re.Match[str], year: str, month: str, day: str) -> str:
-    hour = int(found[5])
-    if found[9] and 1 <= hour <= 12:
-        hour = hour % 12 + (12 if found[9] in "pP" else 0)
-    second, fraction = found[7] or "00", (found[8] or "0")[:9]
-    return f"{year}-{month:0>2}-{day:0>2} {hour:02}:{found[6]}:{second}.{fraction}"
+def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
+    """Years with two digits are from 2000 on."""
+    year, month, day = date
+    hour = int(found["hour"])
+    if found["half"] and 1 <= hour <= 12:
+        hour = hour % 12 + (12 if found["half"] in "pP" else 0)
+    seconds = f"{found['second'] or '00'}.{(found['fraction'] or '0')[:9]}"
+    return (
+        f"{'20' * (len(year) == 2)}{year}-{month:02}-{day:02} {hour:02}:{found['minute']}:{seconds}"
+        f"{(found['offset'] or '').upper()}"
+    )

@@ -1,4 +1,4 @@
-"""Reads a sheet of an Excel workbook (.xlsx) as lines of CSV."""
+"""Reads the sheets of an Excel workbook (.xlsx) as lines of CSV."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import csv
 import re
 import warnings
 from collections.abc import Iterator, Sequence
-from contextlib import closing
-from datetime import date, datetime
+from contextlib import closing, contextmanager
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from itertools import islice
 from math import isfinite, ulp
@@ -16,7 +16,9 @@ from xml.etree.ElementTree import ParseError
 from zipfile import BadZipFile, ZipFile
 
 from rackstream.errors import TableRefused
+from rackstream.tables.columns import Column
 from rackstream.tables.header import HEADER_ROWS, Header
+from rackstream.tables.layout import Layout
 
 if TYPE_CHECKING:
     from openpyxl.workbook import Workbook
@@ -36,25 +38,34 @@ _LITERAL: Final = re.compile(r'"[^"]*"|\\.')
 _SPREADSHEET_DIGITS: Final = 15
 
 
-def workbook_lines(file: IO[bytes], columns: Sequence[str]) -> Iterator[str]:
-    """The lines of the sheet that has `columns`, with the sheet's row numbers.
+@contextmanager
+def workbook_sheets(
+    file: IO[bytes], columns: Sequence[Column], layout: Layout
+) -> Iterator[dict[str, Iterator[str]]]:
+    """The lines of the sheets that have `columns`, by title; at least one. A line is a row.
 
     Raises:
-        TableRefused: The file is no .xlsx workbook, too large or damaged, or several sheets have
-            the columns.
+        TableRefused: The file is no .xlsx workbook, too large or damaged.
     """
     # Imported here because most tables are CSV.
     from openpyxl import load_workbook
+
+    with _refusing_damage(), warnings.catch_warnings():
+        _check(file)
+        # openpyxl warns of styles and extensions that it does not read.
+        warnings.simplefilter("ignore")
+        workbook = load_workbook(file, read_only=True, data_only=True)
+    with closing(workbook):
+        mark = layout.decimal_mark or "."
+        yield {sheet.title: _lines(sheet, mark) for sheet in _sheets(workbook, columns, layout)}
+
+
+@contextmanager
+def _refusing_damage() -> Iterator[None]:
     from openpyxl.utils.exceptions import InvalidFileException
 
     try:
-        _check(file)
-        with warnings.catch_warnings():
-            # openpyxl warns of styles and extensions that it does not read.
-            warnings.simplefilter("ignore")
-            workbook = load_workbook(file, read_only=True, data_only=True)
-        with closing(workbook):
-            yield from _lines(_sheet(workbook, columns))
+        yield
     except (
         InvalidFileException, BadZipFile, ParseError, EOFError,
         ArithmeticError, AttributeError, LookupError, NotImplementedError, StopIteration, TypeError,
@@ -83,35 +94,41 @@ def _check(file: IO[bytes]) -> None:
         )
 
 
-def _sheet(workbook: Workbook, columns: Sequence[str]) -> Any:
-    """The sheet that has the columns; without one, the first that is not empty."""
-    starts = {}
-    for sheet in workbook.worksheets:
-        # Some programs store a wrong size.
-        sheet.reset_dimensions()
-        starts[sheet] = list(islice(_lines(sheet), HEADER_ROWS))
-    found = [one for one, start in starts.items() if Header.find(start, columns).is_complete]
-    if len(found) > 1:
-        names = " and ".join(repr(sheet.title) for sheet in found[:2])
-        raise TableRefused(
-            f"the sheets {names} both have the columns {', '.join(columns)}: save one as CSV",
-            value=len(found),
-            limit=1,
-        )
-    return next(iter(found or [one for one, start in starts.items() if start] or starts))
+def _sheets(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> list[Any]:
+    """The sheets that have the columns. Without one, those with the most similar header."""
+    sheets: list[Any] = [
+        sheet for sheet in workbook.worksheets if layout.sheet in (None, sheet.title.strip())
+    ]
+    if not sheets:
+        titles = ", ".join(map(repr, workbook.sheetnames))
+        raise TableRefused(f"there is no sheet {layout.sheet!r}, only {titles}", value=layout.sheet)
+    headers = {
+        sheet: Header.find(list(islice(_lines(sheet, "."), HEADER_ROWS)), columns)
+        for sheet in sheets
+    }
+    if complete := [sheet for sheet in sheets if headers[sheet].is_complete]:
+        return complete
+    best = max(sheets, key=lambda sheet: (len(headers[sheet].required), bool(headers[sheet].names)))
+    if not headers[best].required:
+        return [best]
+    return [sheet for sheet in sheets if headers[sheet].required == headers[best].required]
 
 
-def _lines(sheet: Any) -> Iterator[str]:
+def _lines(sheet: Any, decimal_mark: str) -> Iterator[str]:
     writer = csv.writer(_Echo())
     width = 0
-    for cells in sheet.iter_rows():
-        # Empty cells at the end of a row are not stored.
-        width = max(width, len(cells))
-        if len(cells) == width == 1 and isinstance(cells[0].value, str):
-            # A CSV file that was opened as a single column.
-            yield f"{cells[0].value}\n"
-        else:
-            yield writer.writerow([*map(_text, cells), *[""] * (width - len(cells))])
+    with _refusing_damage():
+        # Some programs store a wrong size.
+        sheet.reset_dimensions()
+        for cells in sheet.iter_rows():
+            # Empty cells at the end of a row are not stored.
+            width = max(width, len(cells))
+            if len(cells) == width == 1 and isinstance(cells[0].value, str):
+                # A CSV file that was opened as a single column.
+                yield f"{cells[0].value}\n"
+            else:
+                texts = [_text(cell, decimal_mark) for cell in cells]
+                yield writer.writerow(texts + [""] * (width - len(cells)))
 
 
 class _Echo:
@@ -121,8 +138,8 @@ class _Echo:
         return line
 
 
-def _text(cell: Any) -> str:
-    """A cell as spreadsheets save it in a CSV file, but with a decimal point and ISO dates."""
+def _text(cell: Any, decimal_mark: str) -> str:
+    """A cell as spreadsheets save it in a CSV file, but with ISO dates."""
     value = cell.value
     if value is None:
         return ""
@@ -132,13 +149,19 @@ def _text(cell: Any) -> str:
         return value.isoformat(" ")
     if isinstance(value, date):
         return f"{value} 00:00:00"
+    if isinstance(value, timedelta):
+        # The time of day 24:00.
+        minutes, seconds = divmod(round(value.total_seconds()), 60)
+        return f"{minutes // 60:02}:{minutes % 60:02}:{seconds:02}"
     if isinstance(value, int | float):
         if not isfinite(value):
             return str(value)
         text = _shown(value)
         if "%" in cell.number_format and "%" in _LITERAL.sub("", cell.number_format):
-            return f"{Decimal(text) * 100:f}%"
-        return f"{Decimal(text):f}" if "e" in text else text
+            text = f"{Decimal(text) * 100:f}%"
+        elif "e" in text:
+            text = f"{Decimal(text):f}"
+        return text.replace(".", decimal_mark)
     return str(value)
 
 

@@ -344,6 +344,7 @@ def test_main__silent_until_an_instant__leaves_out_what_was_before(
     [
         ({"CHAIN_ID": "1"}, "key-refused", "a plain key is accepted on chain 31337 only"),
         ({"TRACE": "/nowhere.csv"}, "trace-refused", "/nowhere.csv cannot be read"),
+        ({"TRACE_LAYOUT": "gpu=card"}, "trace-refused", "column 'card' is missing"),
         ({"SOURCE": "nvml"}, "configuration", "NVML cannot be initialised"),
     ],
 )

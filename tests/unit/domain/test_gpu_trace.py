@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.errors import TableRefused
 from rackstream.recordings.gpu_trace import Trace, TraceSeries, read_trace
+from rackstream.tables.layout import Layout
 from tests.support.search import searched
 
 HEADER = "value,timestamp_anon,container_ip\n"
@@ -87,6 +88,35 @@ def test_read_trace__additional_columns_in_any_order__are_found_by_name() -> Non
     assert list(read_trace(lines, "test").series[0].busy_bps) == [100, 200]
 
 
+@pytest.mark.parametrize(
+    ("text", "layout", "busy"),
+    [
+        ("timestamp, index, uuid, utilization.gpu [%], utilization.memory [%]\n"
+         "2027/03/15 10:00:00.120, 0, GPU-a, 1 %, 9 %\n"
+         "2027/03/15 10:00:30.120, 0, GPU-a, [N/A], 9 %\n"
+         "2027/03/15 10:01:00.120, 0, GPU-a, 2 %, 9 %", "", {"GPU-a": [100, 200]}),
+        ("Time,Hostname,gpu,DCGM_FI_DEV_GPU_UTIL\n0,a,0,1\n0,b,0,3\n60,a,0,2\n60,b,0,4",
+         "", {"a/0": [100, 200], "b/0": [300, 400]}),
+        ('sep=,\n"Time","GPU 0","GPU 1"\n2027-03-15 10:00:00,1%,3%\n2027-03-15 10:01:00,2%,4%',
+         "", {"GPU 0": [100, 200], "GPU 1": [300, 400]}),
+        ("when,left\n0,0.01\n60,0.02", "time=when,gpu=* (ratio)", {"left": [100, 200]}),
+        ("t,card,load\n0,a,1\n60,a,2", "time=t,gpu=card,value=load", {"a": [100, 200]}),
+        (HEADER + "1,3/12/2027 23:58,a\n2,3/12/2027 23:59,a\n3,3/13/2027 0:00,a",
+         "", {"a": [100, 200, 300]}),
+    ],
+    ids=["nvidia-smi", "two hosts", "Grafana", "wide", "named", "a later row shows the order"],
+)  # fmt: skip
+def test_read_trace__other_tools__are_read(text: str, layout: str, busy: dict) -> None:
+    trace = read_trace(text.splitlines(True), "test", Layout.parse(layout))
+    assert {gpu.identity: list(gpu.busy_bps) for gpu in trace.series} == busy
+    assert trace.interval_ms == 60_000
+
+
+def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are() -> None:
+    with pytest.raises(TableRefused, match=r"57,599,713 samples long .* at most 50,000,000"):
+        trace_of(*regular("a", 86_400, 200_000))
+
+
 def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted() -> None:
     lines = ["\ufeffvalue,timestamp_anon,container_ip\r\n", '"1","0","a"\r\n', "\r\n", "2,60, a \n"]
     assert [one.identity for one in read_trace(lines, "test").series] == ["a"]
@@ -121,13 +151,16 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted() -> N
         ([HEADER, "1,1e999999,a\n"], 2, "timestamp_anon '1e999999' is outside"),
         ([HEADER, "1,0,a\n", "1,1662858720000,a\n"], 3, "'1662858720000' is outside"),
         ([HEADER, "1,1.66286E+12,a\n"], 2, "'1.66286E\\+12' was rounded by a spreadsheet"),
-        (["value (W),timestamp_anon,container_ip\n"], 1, "value is in 'W', expected % or percent"),
-        ([HEADER, "1,0,\n"], 2, "container_ip has 0 characters"),
-        ([HEADER, "1,0,   \n"], 2, "container_ip has 0 characters"),
-        ([HEADER, f"1,0,{'x' * 257}\n"], 2, "container_ip has 257 characters, .* 256"),
+        (["value (W),timestamp_anon,container_ip\n"], 1, "is in 'W', expected % or percent"),
+        (["Time,gpu0_temp,gpu0_util\n", "0,1,2\n"], 1, "add value=NAME to --layout"),
+        (["Time,GPU 0,GPU 0\n"], None, "2 columns are called 'GPU 0'"),
+        ([HEADER, "1,3/4/2027 0:00,a\n", "1,3/5/2027 0:00,a\n"], 2, "add dates=day-first or"),
+        ([HEADER, "1,0,\n"], 2, "GPU's name has 0 characters"),
+        ([HEADER, "1,0,   \n"], 2, "GPU's name has 0 characters"),
+        ([HEADER, f"1,0,{'x' * 257}\n"], 2, "GPU's name has 257 characters, .* 256"),
         ([HEADER, "1,0,a\n", "2,60,a\n", "1,0,b\n", "3,60,a\n"], 5, "contradicts row 3"),
         ([HEADER, '1,0,"a\n'], 2, "not CSV"),
-        ([HEADER, "1,0,a\0\n"], 2, "container_ip .* unprintable characters"),
+        ([HEADER, "1,0,a\0\n"], 2, "GPU's name .* unprintable characters"),
     ],
 )
 def test_read_trace__malformed__is_refused_with_row_and_rule(

@@ -14,6 +14,7 @@ from rackstream.errors import OutOfRange, TableRefused
 from rackstream.recordings.files import load_llm_trace
 from rackstream.recordings.request_trace import MAX_TOKENS, LlmRequest, read_llm_trace
 from rackstream.recordings.synthetic import self_made_llm_trace
+from rackstream.tables.layout import Layout
 from tests.support.search import searched
 
 ROOT = Path(__file__).parents[3]
@@ -77,7 +78,6 @@ def test_read_llm_trace__any_two_times__differ_as_in_the_calendar(
         ("2023-01-01 00:00:60,1,1", "does not exist"),
         ("2023-11-16 18:17:04,-1,10", "ContextTokens '-1' is not an integer"),
         ("2023-11-16 18:17:04,1.5,10", "ContextTokens '1.5' is not an integer"),
-        ("2023-11-16 18:17:04,0,10", "ContextTokens 0 is outside 1 to"),
         (f"2023-11-16 18:17:04,1,{MAX_TOKENS + 1}", "GeneratedTokens 1000001 is outside"),
         ("2023-11-16 18:17:04,1", "2 cells, the header has 3"),
         ("2023-11-16 18:17:04,1,1,1", "4 cells, the header has 3: a comma separates cells"),
@@ -91,9 +91,32 @@ def test_read_llm_trace__malformed__is_refused_with_row_and_rule(row: str, rule:
     assert rule in refused.value.rule
 
 
-def test_read_llm_trace__rows_without_tokens__are_counted() -> None:
-    trace = read_llm_trace([HEADER, FIRST, "2023-11-16 18:17:04,,8\n", SECOND], "")
+@pytest.mark.parametrize("tokens", [",8", "0,0", "300,0"])
+def test_read_llm_trace__rows_without_tokens__are_counted(tokens: str) -> None:
+    trace = read_llm_trace([HEADER, FIRST, f"2023-11-16 18:17:04,{tokens}\n", SECOND], "")
     assert (len(trace.requests), trace.rows_without_tokens) == (2, 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "layout"),
+    [
+        ("id,created_at,tokens_prompt,tokens_completion\n"
+         "b,2027-03-15 10:00:09.5,200,30\na,2027-03-15 10:00:00.25,100,20", ""),
+        ('{"created": 1800000000, "usage": {"prompt_tokens": 100, "completion_tokens": 20}}\n'
+         '{"created": 1800000009.25,'
+         ' "usage": {"prompt_tokens": 200, "completion_tokens": 30}}', ""),
+        ("t;in;out\n0;100;20\n9.250;200;30", "time=t (ms),input=in,output=out,decimal=comma"),
+    ],
+)  # fmt: skip
+def test_read_llm_trace__other_logs__are_read(text: str, layout: str) -> None:
+    trace = read_llm_trace(text.splitlines(True), "", Layout.parse(layout))
+    assert trace.requests == (LlmRequest(0, 100, 20), LlmRequest(9_250_000, 200, 30))
+    assert not trace.doubts
+
+
+def test_read_llm_trace__times_from_0_without_a_unit__says_how_they_were_read() -> None:
+    (doubt,) = read_llm_trace([HEADER, "0,1,1\n", "60000,1,1\n"], "").doubts
+    assert "as seconds: 60,000 in all. If the times are milliseconds, add 'time=#1 (ms)'" in doubt
 
 
 @pytest.mark.parametrize("tokens", ["4808.0", "4.808E+03", '"4,808"', "4 808"])

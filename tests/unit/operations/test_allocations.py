@@ -10,6 +10,7 @@ from ape.api import AccountAPI
 from rackstream.domain.signing.codec import to_address
 from rackstream.errors import Duplicated, InvalidInput, TableRefused
 from rackstream.operations.allocations import read_allocations
+from rackstream.tables.layout import Layout
 
 A, B = to_address(b"\x01" * 20), to_address(b"\x02" * 20)
 
@@ -40,6 +41,20 @@ def test_read_allocations__exported_list__is_that_of_the_clean_one(tmp_path: Pat
     assert read_allocations(_write(tmp_path, text)) == {A: 1_000_500_000, B: 2_000_000_000}
 
 
+def test_read_allocations__holder_called_total__is_a_holder(
+    tmp_path: Path, accounts: list[AccountAPI]
+) -> None:
+    path = _write(tmp_path, f"name,wallet,shares\nAnn,{A},1\nTotal,TEST::2,1\nTotal,,2\n")
+
+    assert read_allocations(path) == {A: 1_000_000, accounts[2].address: 1_000_000}
+
+
+def test_read_allocations__other_names__are_given_by_the_layout(tmp_path: Path) -> None:
+    path = _write(tmp_path, f'Wallet address,Units\n{A},"7,500"\n')
+
+    assert read_allocations(path, Layout.parse("shares=units,decimal=point")) == {A: 7_500 * 10**6}
+
+
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -62,7 +77,7 @@ def test_read_allocations__exported_list__is_that_of_the_clean_one(tmp_path: Pat
             f"wallet;shares\n{A};1,5\n{B};1.5\n",
             "decimal comma in row 2 and a decimal point in row 3",
         ),
-        (f"wallet,shares (thousands)\n{A},1\n", "column shares is in 'thousands'"),
+        (f"wallet,shares (thousands)\n{A},1\n", "column 'shares (thousands)' is in 'thousands'"),
         (f"wallet,shares\n{A},1.23457E+11\n", "a spreadsheet has rounded the number"),
         (f"wallet,shares\n{A},1\n\nTotal,2\n", "the total in row 4 is 2, but the rows above"),
         (f"wallet,shares\n{A},1\n,2\n", "wallet in row 3 is ''"),

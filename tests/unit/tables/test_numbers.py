@@ -1,10 +1,12 @@
-"""Whole numbers, as people and spreadsheets write them."""
+"""Numbers, as people and spreadsheets write them."""
 
 from __future__ import annotations
 
 import pytest
 
-from rackstream.tables.numbers import parse_count
+from rackstream.errors import Malformed
+from rackstream.tables.layout import Layout
+from rackstream.tables.numbers import parse_amounts, parse_count
 
 
 @pytest.mark.parametrize(
@@ -23,3 +25,36 @@ def test_parse_count__one_mark__is_read_only_if_it_is_clear(
     text: str, separator: str, count: int | None
 ) -> None:
     assert parse_count(text, separator) == count
+
+
+@pytest.mark.parametrize(
+    ("texts", "separator", "layout", "last"),
+    [
+        (("1,500,000", "7,500"), ",", "", 7_500_000_000),
+        (("1.500.000", "7.500"), ";", "", 7_500_000_000),
+        (("7,500",), ",", "decimal=point", 7_500_000_000),
+        (("7,500",), ",", "decimal=comma", 7_500_000),
+        (("7.500",), ";", "decimal=comma", 7_500_000_000),
+        (("7'500.50",), ";", "", 7_500_500_000),
+        (("0.30000000000000004",), ",", "", 300_000),
+    ],
+)
+def test_parse_amounts__column_or_layout_shows_the_mark__is_read(
+    texts: tuple[str, ...], separator: str, layout: str, last: int
+) -> None:
+    amounts = parse_amounts(list(enumerate(texts)), "shares", separator, Layout.parse(layout))
+    assert amounts[-1] == last
+
+
+@pytest.mark.parametrize(
+    ("text", "layout", "words"),
+    [
+        ("7,500", "", "ambiguous; add decimal=point or decimal=comma to --layout"),
+        ("7.5", "decimal=comma", "a number such as 1234,50"),
+        ("33.333333333333336", "", "at most six decimals"),
+        ("123456789012.1234567", "", "at most six decimals"),
+    ],
+)
+def test_parse_amounts__unclear_or_inexact__is_refused(text: str, layout: str, words: str) -> None:
+    with pytest.raises(Malformed, match=words):
+        parse_amounts([(2, text)], "shares", ",", Layout.parse(layout))

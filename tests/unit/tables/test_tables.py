@@ -6,6 +6,7 @@ import gzip
 import zipfile
 from datetime import datetime
 from io import BytesIO
+from itertools import chain, repeat
 from pathlib import Path
 
 import pytest
@@ -13,17 +14,20 @@ from openpyxl import Workbook
 
 from rackstream.errors import TableRefused
 from rackstream.tables import files, workbook
+from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
+from rackstream.tables.layout import Layout
 from rackstream.tables.rows import Rows
 
-COLUMNS = ("value", "at")
+COLUMNS = (Column("value", ("value",)), Column("at", ("at",)))
 CLEAN = "name,value,at\nZoë,1.5,60\nBob,2,120\n"
 ROWS = [(2, ("1.5", "60")), (3, ("2", "120"))]
 
 
-def rows_of(path: Path, content: bytes) -> list[tuple[int, tuple[str, ...]]]:
+def rows_of(path: Path, content: bytes, layout: str = "") -> list[tuple[int, tuple[str, ...]]]:
     path.write_bytes(content)
-    return [(row, tuple(cells)) for row, cells in Rows(table_lines(path, COLUMNS), COLUMNS)]
+    given = Layout.parse(layout)
+    return list(Rows(table_lines(path, COLUMNS, given), COLUMNS, given))
 
 
 def book(*sheets: list[list[object]], formats: dict[str, str] | None = None) -> bytes:
@@ -115,6 +119,14 @@ def test_workbook__csv_in_a_single_column__has_the_same_rows(tmp_path: Path) -> 
     assert rows_of(tmp_path / "a.xlsx", content) == ROWS
 
 
+def test_workbook__layout__chooses_the_sheet_and_leaves_numbers_as_they_are(tmp_path: Path) -> None:
+    content = book([["value", "at"], [9, 9]], [["value", "at"], [1.234, "1.234"]])
+    found = rows_of(tmp_path / "a.xlsx", content, "sheet=Sheet 2,decimal=comma")
+    assert found == [(2, ("1,234", "1.234"))]
+    with pytest.raises(TableRefused, match="no sheet 'May', only 'Sheet 1', 'Sheet 2'"):
+        rows_of(tmp_path / "a.xlsx", content, "sheet=May")
+
+
 def archive(*names: str) -> bytes:
     content = BytesIO()
     with zipfile.ZipFile(content, "w") as made:
@@ -138,12 +150,12 @@ def archive(*names: str) -> bytes:
         (gzip.compress(book([["a"]])), "a compressed workbook: unpack it first"),
         (
             book([["value", "at"]], [["value", "at"]]),
-            "the sheets 'Sheet 1' and 'Sheet 2' both have",
+            "the sheets 'Sheet 1' and 'Sheet 2' both have the columns: add 'sheet=Sheet 1' or",
         ),
         (b"<html><table>", "an HTML or XML file"),
         (b"PAR1....", "a Parquet file"),
-        (b"value\n1\n", "row 1: column at is missing; the header is 'value', expected are the"),
-        (b"1,2\n3,4\n", "row 1: column value is missing; the header is '1,2'"),
+        (b"value\n1\n", "row 1: column at is missing; the header is 'value': add at=NAME"),
+        (b"1,2\n3,4\n", "row 1: the file has no header"),
         (b"value,at\n1,2\n1,2,3\n", "row 3: 3 cells, the header has 2: a comma separates cells"),
         (b"value;at\n1;2\n1\n", "row 3: 1 cells, the header has 2"),
         (b'value,at\n1,2\n"1,2\n', "row 3: not CSV"),
@@ -170,6 +182,22 @@ def test_table__past_the_limits__is_refused(
     monkeypatch.setattr(workbook, "MAX_BYTES", 1_000)
     with pytest.raises(TableRefused, match="at most 1,000 are allowed: save it as CSV"):
         rows_of(tmp_path / "a.xlsx", book([["value", "at"]]))
+
+
+@pytest.mark.parametrize(("limit", "words"), [("MAX_ROWS", "rows"), ("MAX_BYTES", "bytes")])
+def test_table_lines__too_long__is_refused_before_the_first_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, words: str
+) -> None:
+    monkeypatch.setattr(files, limit, 100)
+    (path := tmp_path / "a.gz").write_bytes(gzip.compress(b"value,at\n" + b"1,2\n" * 100))
+    with pytest.raises(TableRefused, match=f"more than 100 {words}"):
+        next(table_lines(path, COLUMNS))
+
+
+def test_rows__endless_empty_rows__are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rackstream.tables.rows.MAX_EMPTY_ROWS", 100)
+    with pytest.raises(TableRefused, match="row 102: more than 100 empty rows"):
+        list(Rows(chain(["value,at\n"], repeat("\n")), COLUMNS))
 
 
 def test_table__endless_line__is_refused_before_it_is_read(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from rackstream.errors import TableRefused
+from rackstream.tables.layout import Layout
 from rackstream.tables.times import TIME_UNITS, TimeColumn
 
 AT_US = 1_700_000_000_000_000  # 2023-11-14 22:13:20 UTC
@@ -20,10 +21,27 @@ AT_US = 1_700_000_000_000_000  # 2023-11-14 22:13:20 UTC
         "2023-11-14T23:13:20.000+01:00", "2023-11-14 22:13:20 UTC", "2023/11/14 22:13:20",
         "14.11.2023 22:13:20", "14/11/2023 22:13:20", "11/14/2023 10:13:20 PM",
         "11-14-2023 22:13:20", "45244.92593", "45244,92593", "45244.925925925927",
+        "14.11.23 22:13:20", "11/14/23 22:13:20", "14-Nov-2023 22:13:20", "14-Nov-23 22:13:20",
+        "November 14, 2023 10:13:20\u202fPM", "2023-11-14 23:13:20 +0100",
     ],
 )  # fmt: skip
 def test_parse__any_form__is_the_same_time(text: str) -> None:
     assert TimeColumn("at").parse(text, 2) == AT_US
+
+
+@pytest.mark.parametrize(
+    ("text", "layout", "clear"),
+    [
+        ("03/04/2027 00:00", "dates=day-first", "2027-04-03 00:00"),
+        ("03.04.2027 00:00", "dates=month-first", "2027-03-04 00:00"),
+        ("27/03/04 00:00", "dates=year-first", "2027-03-04 00:00"),
+        ("1,020", "decimal=point", "1020"),
+        ("1,020", "decimal=comma", "1.0200"),
+    ],
+)
+def test_parse__two_readings__the_layout_decides(text: str, layout: str, clear: str) -> None:
+    column = TimeColumn("at", layout=Layout.parse(layout))
+    assert column.parse(text, 2) == TimeColumn("at").parse(clear, 2)
 
 
 def test_parse__numbers__have_the_unit_of_the_first_or_of_the_header() -> None:
@@ -62,7 +80,7 @@ def test_parse__decimals_beyond_doubt__are_decimals(separator: str, texts: tuple
 
 def test_parse__day_and_month__need_a_row_that_shows_their_order() -> None:
     column = TimeColumn("at")
-    with pytest.raises(TableRefused, match=r"row 2: at '11/12/2023 00:00' is ambiguous: write"):
+    with pytest.raises(TableRefused, match=r"row 2: at '11/12/2023 00:00' is ambiguous: add"):
         column.parse("11/12/2023 00:00", 2)
     column.parse("11/30/2023 00:00", 3)
     first_of_december = int(datetime(2023, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
@@ -75,7 +93,7 @@ def test_parse__day_and_month__need_a_row_that_shows_their_order() -> None:
     ("text", "rule"),
     [
         ("", "is not YYYY-MM-DD HH:MM:SS or a Unix time"),
-        ("14.11.23 22:13", "is ambiguous"),
+        ("14/11/23 22:13", "ambiguous: add dates=day-first or dates=year-first to --layout"),
         ("2023-02-30 00:00:00", "does not exist"),
         ("14.13.2023 22:13", "does not exist"),
         ("1.7E+12", "was rounded by a spreadsheet"),

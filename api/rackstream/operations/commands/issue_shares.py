@@ -16,6 +16,8 @@ from rackstream.operations.command_line import (
     open_record,
     signer,
 )
+from rackstream.tables.layout import Layout
+from rackstream.tables.options import layout_option
 
 
 @command
@@ -29,12 +31,14 @@ from rackstream.operations.command_line import (
     type=InputFile(),
     help="A list of allocations instead, CSV or .xlsx, with the columns wallet and shares.",
 )
+@layout_option("wallet=NAME,shares=NAME")
 def cli(
     account: str | None,
     cluster_id: int,
     wallet: str | None,
     amount: int | None,
     path: Path | None,
+    layout: Layout,
     deployments: Path | None,
 ) -> None:
     """Issue a cluster's shares to one admitted investor, or to a list of them.
@@ -48,7 +52,7 @@ def cli(
 
     issuer = signer(account)
     if path is not None and wallet is None and amount is None:
-        allocations = read_allocations(path)
+        allocations = read_allocations(path, layout)
     elif path is None and wallet is not None and amount is not None:
         allocations = {wallet: amount}
     else:

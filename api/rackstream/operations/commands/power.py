@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -21,12 +22,14 @@ from rackstream.operations.command_line import (
     signer,
     yes_option,
 )
+from rackstream.tables.layout import Layout
+from rackstream.tables.options import layout_option
 from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.operations.deployment.record import Record
 
-_FORMAT: Final = ("time_column", "price_column", "unit", "usd_rate", "only")
+_FORMAT: Final = ("time_column", "price_column", "unit", "usd_rate", "only", "layout")
 _ACTIONS: Final = {
     "prices": ((), (*_FORMAT, "zone", "surcharge", "from", "until", "hourly", "pay")),
     "curtail": (("from", "until"), ()),
@@ -49,7 +52,10 @@ def _epoch(_: click.Context, __: click.Parameter, second: int | None) -> int | N
 @click.option("--usd-rate", type=SixDecimals(), help="Dollars for one of the file's currency.")
 @click.option("--time-column", help="The column with the start of each interval.")
 @click.option("--price-column", help="The column with the prices; a part of its name is enough.")
-@click.option("--only", nargs=2, metavar="COLUMN VALUE", help="Read only rows with this value.")
+@click.option(
+    "--only", nargs=2, multiple=True, metavar="COLUMN VALUE", help="Read only rows with this value."
+)
+@layout_option("dates=day-first,stamps=end")
 @click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: grid fees, taxes.")
 @click.option("--from", type=UtcTime(), callback=_epoch, help="Start of the first hour, in UTC.")
 @click.option("--until", type=UtcTime(), callback=_epoch, help="End of the last hour, in UTC.")
@@ -64,7 +70,12 @@ def _epoch(_: click.Context, __: click.Parameter, second: int | None) -> int | N
 @click.option("--grid-paid", type=SixDecimals(), help="Pass on these dollars for a curtailment.")
 @yes_option
 def cli(
-    account: str | None, cluster_id: int, yes: bool, deployments: Path | None, **given: Any
+    account: str | None,
+    cluster_id: int,
+    yes: bool,
+    deployments: Path | None,
+    layout: Layout,
+    **given: Any,
 ) -> None:
     """Settle a cluster's electricity at a supplier's hourly prices, or announce a curtailment.
 
@@ -74,6 +85,7 @@ def cli(
     from rackstream.operations.console.investor_verbs import standard_output
     from rackstream.operations.power.power_tables import curtailment_table
 
+    given.update(only=given["only"] or None, layout=layout if layout.text else None)
     if all(one is None or one is False for one in given.values()):
         table = curtailment_table(open_record(deployments), cluster_id)
         nothing = f"Cluster {cluster_id} has no curtailments. --prices FILE settles its energy."
@@ -97,8 +109,16 @@ def _settle(
     from rackstream.statement.income_statement import parse_zone
 
     zone = parse_zone(given["zone"]) if given["zone"] else None
-    layout = PriceFormat(zone=zone, **{name: given[name] for name in _FORMAT})
-    prices = read_prices(given["prices"], layout)
+    layout = given["layout"] or Layout()
+    named = {key: given[f"{key}_column"] for key in ("time", "price") if given[f"{key}_column"]}
+    layout = replace(
+        layout, columns={**layout.columns, **named}, only=(*layout.only, *(given["only"] or ()))
+    )
+    prices = read_prices(
+        given["prices"], PriceFormat(layout, given["unit"], zone, given["usd_rate"])
+    )
+    for note in prices.notes:
+        click.echo(note, err=True)
     epochs = range(given["from"] or prices.epochs.start, given["until"] or prices.epochs.stop)
     bill = power_bill.read_bill(record, cluster_id, prices, epochs, given["surcharge"] or 0)
     standard_output().print(bill_table(cluster_id, bill, is_hourly=given["hourly"]))

@@ -1,29 +1,41 @@
-"""Finds the columns, the unit and the time zone in the header of a supplier's price file."""
+"""The columns of a supplier's price file, and the unit and time zone that its header states."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from rackstream.errors import Incoherent, Malformed, TableRefused
+from rackstream.errors import Incoherent, Malformed
 from rackstream.formatting import UNIT
-from rackstream.tables.header import Header, shown
+from rackstream.tables.columns import Column
+from rackstream.tables.header import shown
+from rackstream.tables.layout import NO_LAYOUT, Layout
+from rackstream.tables.rows import Rows
 
-HOUR_ENDING: Final = "hour ending"
 _STARTS: Final = (
     "datetime beginning utc", "hour utc", "start", "start time", "interval start", "delivery start",
-    "from", "valid from", "mtu", "datum von", "von", "anfang", "timestamp", "datetime", "time",
-    HOUR_ENDING,
+    "from", "valid from", "mtu", "datum von", "von", "anfang", "interval start time gmt",
+    "interval start utc", "start utc", "time utc", "period start", "beginn",
 )  # fmt: skip
-"""What suppliers call the column of times. The first that a file has counts."""
+_TIMES: Final = ("timestamp", "datetime", "time")
+_HOURS: Final = ("hour beginning", "delivery hour", "hour", "hours", "stunde", "uhrzeit")
+_ENDS: Final = (
+    "he", "interval end", "interval ending", "period end", "end time", "end", "settlementdate",
+)  # fmt: skip
+_DATES: Final = ("delivery date", "date", "datum", "delivery day", "operating day", "day")
 
-_DATES: Final = ("delivery date", "date", "datum")
+COLUMNS: Final = (
+    Column("time", (*_STARTS, *_TIMES, "hour ending", *_HOURS, *_ENDS, *_DATES)),
+    Column("price", ("price",), pattern=re.compile(r"price|preis|prix|lmp|^rrp$|/\s*[km]wh", re.I)),
+    Column("date", (*_DATES, ""), is_required=False),
+    Column("interval", ("delivery interval",), is_required=False),
+    Column("repeated", ("repeated hour flag", "dst flag"), is_required=False),
+)
+"""What suppliers call the columns. Some leave the dates without a name."""
 
-_PRICE: Final = re.compile(r"price|preis|prix|lmp|/\s*[km]wh", re.IGNORECASE)
 _PRICE_UNIT: Final = re.compile(r"([^\s_(\[]{1,8})[\s_]?(?:/|per)[\s_]?([km])wh", re.IGNORECASE)
 _DOLLARS: Final = frozenset({"$", "us$", "usd"})
 _HUNDREDTHS: Final = frozenset(
@@ -32,107 +44,109 @@ _HUNDREDTHS: Final = frozenset(
 _CURRENCY: Final = re.compile(r"[A-Z]{3}|eur|[€£¥\udc80\udca3]")
 """Capitals only: GBp and USc are hundredths. The surrogates are € and £ in Windows' code page."""
 
-_ZONES: Final = {"utc": "UTC", "cet/cest": "Europe/Brussels", "eet/eest": "Europe/Helsinki"}
+_SIGNS: Final = (("eur", "€", "\udc80"), ("gbp", "£", "\udca3"), ("usd", "us$", "$"))
+
+_ZONES: Final = {
+    "cet/cest": "Europe/Brussels",
+    "eet/eest": "Europe/Helsinki",
+    "gmt/bst": "Europe/London",
+    "utc": "UTC",
+    "gmt": "UTC",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class PriceFormat:
-    """What the user says of a price file. It overrides the header.
+    """What the user says of a price file.
 
     Attributes:
+        unit, zone: They count where the header states none.
         usd_rate: 10⁻⁶ dollars for one of the file's currency.
-        only: A column and a value: other rows are ignored.
     """
 
-    time_column: str | None = None
-    price_column: str | None = None
+    layout: Layout = NO_LAYOUT
     unit: str | None = None
     zone: ZoneInfo | None = None
     usd_rate: int | None = None
-    only: tuple[str, str] | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class PriceColumns:
-    """The columns by their names in the file. `date` is `time` unless dates have their own."""
+class PriceUnit:
+    """A unit such as ct/kWh.
 
-    time: str
-    date: str
-    price: str
-    is_hour_ending: bool
-    zone: ZoneInfo | None
-    dollars_a_kwh: Fraction
-    """What a price of 1 is worth."""
-
-
-def find_columns(start: Sequence[str], given: PriceFormat) -> PriceColumns:
-    """The columns of a file that begins with these lines.
-
-    Raises TableRefused, Malformed or Incoherent with the option that would help.
+    Attributes:
+        money: The currency or its hundredth, in lower case.
+        scale: A price of 1 is 1/`scale` of the currency for a kWh.
     """
-    found = _first_of(start, [given.time_column] if given.time_column else [*_STARTS, *_DATES])
-    if found is None:
-        raise TableRefused(
-            f"no column {given.time_column or 'of times'} was found: name the one with the start"
-            " of each interval with --time-column"
-            if any(map(str.strip, start))
-            else "the file is empty"
-        )
-    header, time = found
-    own_row = [start[header.row - 1]]
-    _, date = _first_of(own_row, _DATES) or found
-    price = _price_column(header, given.price_column)
-    # The unit can be in a row below the header.
-    units = Header.find(start, [time, price]).units
-    stated = f"{time} {units[0]}".casefold()
-    zones = [zone for word, zone in _ZONES.items() if re.search(rf"{word}(?!\s*[+-])", stated)]
-    return PriceColumns(
-        time,
-        date,
-        price,
-        _first_of([time], [HOUR_ENDING]) is not None,
-        given.zone or (ZoneInfo(zones[0]) if zones else None),
-        _dollars_a_kwh(given.unit or f"{price} {units[1]}".strip(), given.usd_rate),
-    )
+
+    text: str
+    money: str
+    scale: int
+
+    @classmethod
+    def find(cls, text: str) -> PriceUnit | None:
+        found = _PRICE_UNIT.search(text)
+        money = found[1].casefold() if found else ""
+        if not found or not (money in _DOLLARS | _HUNDREDTHS or _CURRENCY.fullmatch(found[1])):
+            return None
+        kwh = 1_000 if found[2] in "mM" else 1
+        return cls(found[0], money, kwh * (100 if money in _HUNDREDTHS else 1))
+
+    @property
+    def signs(self) -> tuple[str, ...]:
+        """What may stand beside a price in this unit, in lower case."""
+        return next((signs for signs in _SIGNS if self.money in signs), (self.money,))
+
+    def contradicts(self, stated: PriceUnit) -> bool:
+        """Many currencies are written $, and have cents."""
+        is_vague = bool({self.money, stated.money} & {"$", *_HUNDREDTHS})
+        is_other = self.signs != stated.signs and not is_vague
+        return self.scale != stated.scale or is_other
+
+    def dollars_a_kwh(self, usd_rate: int | None) -> Fraction:
+        """What a price of 1 is worth. Raises Incoherent if the rate is missing or wrong."""
+        if self.money in _DOLLARS and usd_rate is None:
+            usd_rate = UNIT
+        if not usd_rate or (self.money == "usd" and usd_rate != UNIT):
+            raise Incoherent(
+                f"the prices are in {shown(self.text)}: --usd-rate must say what their currency is"
+                " worth, such as 1.08 for a euro or 1 for a dollar",
+                value=usd_rate,
+            )
+        return Fraction(usd_rate, UNIT * self.scale)
 
 
-def _first_of(lines: Sequence[str], names: Sequence[str]) -> tuple[Header, str] | None:
-    for name in names:
-        header = Header.find(lines, [name])
-        if header.is_complete:
-            return header, header.names[header.places[0][0]].strip()
-    return None
-
-
-def _price_column(header: Header, wanted: str | None) -> str:
-    names = [name.strip() for name in header.names]
-    if wanted in names:
-        return str(wanted)
-    pattern = re.compile(re.escape(wanted), re.IGNORECASE) if wanted else _PRICE
-    found = [name for name in names if pattern.search(name)]
-    if len(found) != 1:
-        raise TableRefused(
-            f"which column has the prices: {', '.join(map(shown, (found or names)[:8]))}? Give"
-            " its name, or a part of it, with --price-column",
-            row=header.row,
-            value=len(found),
-            limit=1,
-        )
-    return found[0]
-
-
-def _dollars_a_kwh(unit: str, usd_rate: int | None) -> Fraction:
-    found = _PRICE_UNIT.search(unit)
-    money = found[1].casefold() if found else ""
-    if not found or not (money in _DOLLARS | _HUNDREDTHS or _CURRENCY.fullmatch(found[1])):
-        raise Malformed("the unit of the prices", unit, "one such as USD/MWh or ct/kWh (--unit)")
-    if money in _DOLLARS and usd_rate is None:
-        usd_rate = UNIT
-    if not usd_rate or (money == "usd" and usd_rate != UNIT):
+def unit_of(rows: Rows, given: str | None) -> PriceUnit:
+    """The unit of the prices. Raises Malformed, or Incoherent if the header states another."""
+    place = rows.place("price")
+    stated = PriceUnit.find(place.label)
+    unit = PriceUnit.find(given) if given else stated
+    if unit is None:
+        expected = "one such as USD/MWh or ct/kWh (--unit)"
+        raise Malformed("the unit of the prices", given or place.label, expected)
+    if stated is not None and unit.contradicts(stated):
         raise Incoherent(
-            f"the prices are in {shown(found[0])}: --usd-rate must say what their currency is"
-            " worth, such as 1.08 for a euro or 1 for a dollar",
-            value=usd_rate,
+            f"--unit is {unit.text}, but the file says {shown(stated.text)}: leave --unit out. If"
+            f" the file is wrong, {rows.layout.remedy(place.setting('price', unit.text))}",
+            value=unit.text,
+            limit=stated.text,
         )
-    kwh = 1_000 if found[2] in "mM" else 1
-    return Fraction(usd_rate, UNIT * kwh * (100 if money in _HUNDREDTHS else 1))
+    return unit
+
+
+def stated_zone(rows: Rows) -> ZoneInfo | None:
+    """The time zone in the name of the column of times."""
+    label = rows.place("time").label.casefold()
+    zones = (zone for word, zone in _ZONES.items() if re.search(rf"{word}(?!\s*[+-]\s*\d)", label))
+    return next(map(ZoneInfo, zones), None)
+
+
+def stated_stamps(rows: Rows) -> str | None:
+    """Whether the times are the "start" or the "end" of their intervals; None if nothing says."""
+    place = rows.place("time")
+    if rows.layout.stamps:
+        return rows.layout.stamps
+    if place.is_named(_STARTS) or re.search("start|begin", place.name, re.IGNORECASE):
+        return "start"
+    has_end = re.search(r"(?<![a-z])end(?!e)|End(?!e)|END|[Ee]nding", place.name)
+    return "end" if has_end or place.is_named(_ENDS) else None

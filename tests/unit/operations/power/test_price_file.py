@@ -14,14 +14,18 @@ from rackstream.errors import InvalidInput
 from rackstream.formatting import parse_utc
 from rackstream.operations.power.price_columns import PriceFormat
 from rackstream.operations.power.price_file import MAX_PRICES, read_prices
+from rackstream.tables.layout import Layout
 
 BERLIN = ZoneInfo("Europe/Berlin")
+CHICAGO = {"zone": ZoneInfo("America/Chicago")}
+LOCAL = "start,$/MWh\n"
+HOURS = "date,hour ending,$/MWh\n"
 PLAIN = "start (UTC),price (USD/MWh)\n"
 
 
-def _hourly(path: Path, **given: object) -> tuple[int, list[Fraction]]:
+def _hourly(path: Path, layout: str = "", **given: object) -> tuple[int, list[Fraction]]:
     """The first hour's start, and dollars a MWh."""
-    prices = read_prices(path, PriceFormat(**given))
+    prices = read_prices(path, PriceFormat(Layout.parse(layout), **given))
     hourly = prices.hourly(prices.epochs)
     return prices.epochs.start * 3_600, [one / 1_000 for one in hourly.values()]
 
@@ -38,7 +42,7 @@ LAYOUTS = {
         '"MTU (UTC)","Day-ahead Price (EUR/MWh)","Intraday Price (EUR/MWh)"\n'
         '"12/01/2027 23:00:00 - 13/01/2027 00:00:00","18",""\n'
         '"13/01/2027 00:00:00 - 13/01/2027 01:00:00","19",""\n',
-        {"usd_rate": 10**6, "price_column": "day-ahead"}, "2027-01-12T23:00", [18, 19],
+        {"usd_rate": 10**6, "layout": "price=day-ahead"}, "2027-01-12T23:00", [18, 19],
     ),
     "SMARD, quarter hours": (
         "Datum von;Datum bis;Deutschland/Luxemburg [€/MWh] Originalauflösungen\n"
@@ -52,7 +56,7 @@ LAYOUTS = {
         "08/27/2027,24:00,HB_NORTH, 42,N\n08/27/2027,24:00,HB_WEST, 9,N\n"
         "08/28/2027,01:00,HB_NORTH, 38,N\n",
         {"unit": "$/MWh", "zone": ZoneInfo("America/Chicago"),
-         "only": ("SettlementPoint", "HB_NORTH")}, "2027-08-28T04:00", [42, 38],
+         "layout": "only=SettlementPoint=HB_NORTH"}, "2027-08-28T04:00", [42, 38],
     ),
     "a title, units below, offsets, accountants' signs, a total": (
         "Your tariff\n\nTime\tPrice\n\tct/kWh\n2027-01-05T00:00-05:00\t(1.5)\n"
@@ -61,7 +65,89 @@ LAYOUTS = {
     ),
     "Unix times, joined files": (
         "at,usd_per_kwh\n1800000000000,0.05\nat,usd_per_kwh\n1800000000000,0.05\n",
-        {"time_column": "at", "price_column": "usd"}, "2027-01-15T08:00", [50],
+        {"layout": "time=at,price=usd"}, "2027-01-15T08:00", [50],
+    ),
+    "PJM, the column's zone counts": (
+        "datetime_beginning_utc,datetime_beginning_ept,total_lmp_da\n"
+        "7/20/2027 4:00:00 AM,7/20/2027 12:00:00 AM,20.5\n",
+        {"unit": "USD/MWh", **CHICAGO}, "2027-07-20T04:00", [20.5],
+    ),
+    "the column's zone is wrong": (
+        PLAIN + "2027-07-20 00:00,1\n",
+        {"layout": "time=start (local)", **CHICAGO}, "2027-07-20T05:00", [1],
+    ),
+    "AEMO, times end their intervals": (
+        "REGION,SETTLEMENTDATE,RRP\nA,2027/03/15 00:30:00,10\nA,2027/03/15 01:00:00,30\n"
+        "A,2027/03/15 01:30:00,50\nA,2027/03/15 02:00:00,70\n",
+        {"unit": "AUD/MWh", "usd_rate": 10**6, "zone": ZoneInfo("Australia/Brisbane")},
+        "2027-03-14T14:00", [20, 60],
+    ),
+    "ends by the layout, a day ends at 24:00 or 00:00": (
+        "Date,Time,$/MWh\n2027-01-14,23:30,1\n2027-01-14,00:00,3\n2027-01-14,24:00,3\n",
+        {"layout": "stamps=end", **CHICAGO}, "2027-01-15T05:00", [2],
+    ),
+    "ERCOT, a flag marks the repeated hour": (
+        "DeliveryDate,HourEnding,$/MWh,DSTFlag\n2027-11-07,01:00,10,N\n2027-11-07,02:00,30,Y\n"
+        "2027-11-07,02:00,20,N\n2027-11-07,03:00,40,N\n",
+        CHICAGO, "2027-11-07T05:00", [10, 20, 30, 40],
+    ),
+    "a flag marks summer time": (
+        "Start,$/MWh,DST flag\n2027-11-07 00:00,1,Y\n2027-11-07 01:00,2,Y\n2027-11-07 01:00,3,N\n",
+        CHICAGO, "2027-11-07T05:00", [1, 2, 3],
+    ),
+    "ENTSO-E, names of zones tell the hours apart": (
+        "MTU (CET/CEST),$/MWh\n31/10/2027 02:00 (CET) - 31/10/2027 03:00,2\n"
+        "31/10/2027 02:00 (CEST) - 31/10/2027 02:00 (CET),1\n",
+        {}, "2027-10-31T00:00", [1, 2],
+    ),
+    "ERCOT, hour and interval, a date whose order is open": (
+        "DeliveryDate,DeliveryHour,DeliveryInterval,$/MWh\n"
+        + "".join(f"03/04/2027,1,{n},{n}0\n" for n in (1, 2, 3, 4)),
+        {"layout": "dates=month-first", **CHICAGO}, "2027-03-04T06:00", [25],
+    ),
+    "25 hours": (
+        HOURS + "".join(f"2027-11-07,{n},{n}\n" for n in range(1, 26)),
+        CHICAGO, "2027-11-07T05:00", list(range(1, 26)),
+    ),
+    "hour 25 stands where the repeated hour is": (
+        HOURS + "".join(f"2027-11-07,{n},{n}\n" for n in (1, 2, 25, *range(3, 25))),
+        CHICAGO, "2027-11-07T05:00", [1, 2, 25, *range(3, 25)],
+    ),
+    "23 hours": (
+        HOURS + "".join(f"2027-03-14,{n},{n}\n" for n in range(1, 24)),
+        CHICAGO, "2027-03-14T06:00", list(range(1, 24)),
+    ),
+    "CAISO, two filters": (
+        "INTERVALSTARTTIME_GMT,NODE,TYPE,MW\n2027-03-15T07:00:00-00:00,A,Total,37\n"
+        "2027-03-15T07:00:00-00:00,A,MCC,9\n2027-03-15T07:00:00-00:00,B,Total,47\n",
+        {"layout": "price=MW (USD/MWh),only=NODE=A,only=TYPE=Total"}, "2027-03-15T07:00", [37],
+    ),
+    "Nord Pool, ranges of hours, dates without a name, an average": (
+        "Prices in EUR/MWh;;\n;Hours;NO1\n15-03-2027;00\xa0-\xa001;10,5\n;Average;10,5\n",
+        {"layout": "price=NO1", "unit": "EUR/MWh", "usd_rate": 10**6, "zone": BERLIN},
+        "2027-03-14T23:00", [10.5],
+    ),
+    "ranges without spaces": (
+        "Date,Time,$/MWh\n2027-03-15,00:00-01:00,10\n2027-03-15,01:00-02:00,20\n",
+        {"zone": BERLIN}, "2027-03-14T23:00", [10, 20],
+    ),
+    "offsets that look like ranges": (
+        LOCAL + "2027-01-15 04:00-05:00,10\n2027-01-15 05:00-05:00,20\n",
+        {"zone": BERLIN}, "2027-01-15T09:00", [10, 20],
+    ),
+    "three decimals, a price that is not expected": (
+        "Von;Preis (ct/kWh)\n15.03.2027 00:00;8,512\n15.03.2027 01:00;n/e\n",
+        {"usd_rate": 10**6, "zone": BERLIN}, "2027-03-14T23:00", [Fraction("85.12")],
+    ),
+    "floats, currency signs": (
+        "start,EUR/MWh\n2027-03-15T00:00Z,61.199999999999996\n"
+        "2027-03-15T01:00Z,-€40.333333333333336\n",
+        {"usd_rate": 10**6}, "2027-03-15T00:00", [Fraction("61.2"), Fraction("-40.333333")],
+    ),
+    "no header": (
+        "2027-03-15T00:00:00Z,00:00,Z,11.5\n2027-03-15T00:30:00Z,00:30,Z,12.5\n",
+        {"layout": "time=#1,price=#4", "unit": "p/kWh", "usd_rate": 10**6},
+        "2027-03-15T00:00", [120],
     ),
 }  # fmt: skip
 
@@ -101,27 +187,59 @@ def test_read_prices__workbook_with_date_and_time_apart__joins_them(
     assert _hourly(path, zone=BERLIN) == (parse_utc("2027-01-05T06:00"), [-12.5])
 
 
+def test_read_prices__a_sheet_for_each_month__reads_all(tmp_path: Path) -> None:
+    book = Workbook()
+    book.active.append(["Date", "2027-03-01"])
+    for title, row in (("Jan", ["01/31/2027", 24, 20]), ("Feb", ["02/01/2027", 1, 90])):
+        book.create_sheet(title).append(HOURS.strip().split(","))
+        book[title].append(row)
+    book.save(path := tmp_path / "prices.xlsx")
+    assert _hourly(path, **CHICAGO) == (parse_utc("2027-02-01T05:00"), [20, 90])
+    book["Feb"].append(["2027-01-31", 24, 21])
+    book.save(path)
+    with pytest.raises(InvalidInput, match=r"sheet 'Feb': row 3: .* different price.*sheet=NAME"):
+        _hourly(path, **CHICAGO)
+
+
 @pytest.mark.parametrize(
     ("text", "given", "words"),
     [
         ("", {}, "the file is empty"),
         (PLAIN, {}, "has no prices"),
-        ("a,b\n1,2", {}, "--time-column"),
-        ("start,net price,gross price\n", {}, "'net price', 'gross price'.*--price-column"),
+        ("a,b\n1,2", {}, "add time=NAME to --layout"),
+        ("start,net price,gross price\n", {}, "'net price', 'gross price'.*price=NAME"),
         ("start,price\n2027-01-05 00:00,1", {}, "--unit"),
         ("start,EUR/MWh\n2027-01-05 00:00,1", {}, "--usd-rate"),
         ("start,GBp/kWh\n2027-01-05 00:00Z,9", {"usd_rate": 1_300_000}, "--unit"),
         (PLAIN, {"usd_rate": 1_080_000}, "--usd-rate"),
         ("start,$/MWh\n2027-01-05 00:00,1", {}, "row 2: .*--zone"),
         ("start (UTC+1),$/MWh\n2027-01-05 00:00,1", {}, "row 2: .*--zone"),
-        (PLAIN + "2027-03-28 02:00,1", {"zone": BERLIN}, "row 2: .*clocks skip it"),
+        (LOCAL + "2027-03-28 02:00,1", {"zone": BERLIN}, "row 2: .*clocks skip it"),
         (PLAIN + "01/02/2027 00:00,1", {}, "row 2: .*ambiguous"),
         (PLAIN + "46392,1", {}, "row 2: .*format the column"),
         (PLAIN + "2027-01-05 00:00,cheap", {}, "price in row 2"),
-        (PLAIN + "2027-01-05 00:00,1\n2027-01-05 00:00,2", {}, "row 3: .*--only"),
+        (PLAIN + "2027-01-05 00:00,1\n2027-01-05 00:00,2", {}, "row 3: .*only=COLUMN=VALUE"),
         (PLAIN + "2027-01-05 00:00,1\n2027-01-05 02:00,2", {}, "60 minutes from .* 01:00"),
         (PLAIN + "2027-01-05 00:00,1\n2027-01-05 00:15,2", {}, "15 minutes from .* 00:30"),
-        ("date,hour ending,$/MWh\n2027-11-07,25,1", {}, "row 2: .*1 to 24"),
+        (HOURS + "2027-11-08,25,1", CHICAGO, "row 2: .*1 to 24"),
+        ("date,hour,$/MWh\n2027-01-05,1,1", CHICAGO, "stamps=start or stamps=end"),
+        ("time,$/MWh\n2027-01-05 00:30,1\n2027-01-05 01:00,1", CHICAGO, "stamps=end or"),
+        ("date,hour,delivery interval,$/MWh\n2027-01-05,1,1,1", CHICAGO, "1 to 4, or 1 to 12"),
+        ("time,$/MWh\n07:00,1", CHICAGO, "row 2: .*no date: add date=NAME"),
+        ("start,part,$/MWh\n1800000000,Energy,1\n1800000000,Total,2", {}, "different price"),
+        (PLAIN + "2027-01-05 00:00,1", {"unit": "USD/kWh"}, "the file says 'USD/MWh'"),
+        ("start,€/MWh\n1800000000,1", {"unit": "USD/MWh"}, "the file says '€/MWh'"),
+        (PLAIN + "2027-01-05 00:00,€1", {}, "price in row 2"),
+        (
+            LOCAL + "".join(f"2027-11-07 0{n}:00,{i}\n" for i, n in enumerate((0, 2, 1, 1, 3))),
+            CHICAGO,
+            "occurs twice .* not in order of time",
+        ),
+        (
+            PLAIN + "".join(f"2027-01-05 {at},1\n" for at in ("00:00", "01:00", "01:30")),
+            {},
+            "two lengths, 60 minutes until 2027-01-05 01:00.* and then 30",
+        ),
         pytest.param(PLAIN + "0,1\n" * (MAX_PRICES + 1), {}, "split the file", id="long"),
     ],
 )

@@ -1,0 +1,166 @@
+"""Reads the samples of a GPU trace from a table: one in each row, or a column for each GPU."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import chain, islice
+from typing import Final
+
+from rackstream.errors import TableRefused
+from rackstream.tables.columns import Column, name_and_unit
+from rackstream.tables.header import HEADER_ROWS, shown
+from rackstream.tables.layout import Layout
+from rackstream.tables.numbers import has_no_reading, plain_number
+from rackstream.tables.rows import Rows
+from rackstream.tables.times import TIME_NAMES, TimedRows
+from rackstream.types import BPS
+
+_UNIQUE_NAMES: Final = ("container_ip", "uuid", "gpu uuid", "serial", "serial number")
+"""Columns that tell GPUs apart across hosts."""
+
+_TIME: Final = Column("time", ("timestamp_anon", *TIME_NAMES))
+_VALUE: Final = Column("value", (
+    "value", "utilization.gpu", "DCGM_FI_DEV_GPU_UTIL", "gpu_gfx_activity", "gpu utilization",
+    "gpu utilisation", "gpu util", "gpu use", "gpu usage", "utilization", "utilisation", "util",
+))  # fmt: skip
+_GPU: Final = Column(
+    "gpu", (*_UNIQUE_NAMES, "gpu", "gpu id", "gpu index", "pci.bus_id", "device", "index")
+)
+_HOST: Final = Column(
+    "host", ("hostname", "host", "node", "machine", "instance"), is_required=False
+)
+COLUMNS: Final = (_TIME, _VALUE, _GPU, _HOST)
+
+EACH_COLUMN: Final = "*"
+"""`gpu=*` in a layout says that each column besides the time is a GPU."""
+
+_GPU_NAME: Final = re.compile(r"gpu[\W_]{0,3}(?:\d|[0-9a-f]{8})", re.IGNORECASE)
+_OTHER_METRIC: Final = re.compile(r"temp|power|watt|mem|clock|fan", re.IGNORECASE)
+
+_WHOLES: Final = {"": 100, "%": 100, "percent": 100, "pct": 100, "ratio": 1}
+"""The value that means fully busy, by unit."""
+
+_CACHED_NUMBERS: Final = 100_000
+
+
+class GpuRows:
+    """Iterates once over (row, milliseconds, busy basis points or None, the GPU's identity).
+
+    Raises:
+        TableRefused: With the row and the violated rule.
+    """
+
+    def __init__(self, lines: Iterable[str], layout: Layout) -> None:
+        rest = iter(lines)
+        start = list(islice(rest, HEADER_ROWS))
+        wide_layout = _wide_layout(start, layout)
+        self._gpus: list[tuple[str, _Values]] = []
+        if wide_layout is None:
+            self._rows = Rows(chain(start, rest), COLUMNS, layout)
+        else:
+            self._rows = Rows(chain(start, rest), [_TIME], wide_layout)
+            self._select_gpus(layout)
+        self._timed = TimedRows(self._rows)
+
+    @property
+    def ratio_remedy(self) -> str:
+        """What to do if 1 means fully busy."""
+        rows = self._rows
+        if self._gpus:
+            return rows.layout.remedy(f"gpu={EACH_COLUMN} (ratio)")
+        return rows.layout.remedy(rows.place("value").setting("value", "ratio"))
+
+    @property
+    def milliseconds_remedy(self) -> str:
+        """What to do if the times are milliseconds; "" if they cannot be."""
+        return self._timed.milliseconds_remedy
+
+    def __iter__(self) -> Iterator[tuple[int, int, int | None, str]]:
+        return self._wide() if self._gpus else self._long()
+
+    def _long(self) -> Iterator[tuple[int, int, int | None, str]]:
+        rows = self._rows
+        parse = _Values(rows.unit_of("value", _WHOLES), rows.place("value").name).parse
+        has_host = "host" in rows.layout.columns or not rows.place("gpu").is_named(_UNIQUE_NAMES)
+        for row, at_us, (_, busy, gpu, host) in self._timed:
+            identity = gpu.strip()
+            if has_host and host and identity:
+                identity = f"{host.strip()}/{identity}"
+            yield row, (at_us + 500) // 1_000, parse(busy, row), identity
+
+    def _wide(self) -> Iterator[tuple[int, int, int | None, str]]:
+        for row, at_us, (_, *cells) in self._timed:
+            for (identity, values), busy in zip(self._gpus, cells, strict=True):
+                yield row, (at_us + 500) // 1_000, values.parse(busy, row), identity
+
+    def _select_gpus(self, layout: Layout) -> None:
+        names = self._rows.other_columns()
+        if not names:
+            raise TableRefused("the table has no column besides the time")
+        name, count = Counter(names.values()).most_common(1)[0]
+        if count > 1:
+            raise TableRefused(
+                f"{count} columns are called {shown(name)}: give each GPU its own name, for"
+                " example with its host"
+            )
+        unit = name_and_unit(layout.columns.get("gpu", ""))[1].casefold()
+        if unit not in _WHOLES:
+            raise TableRefused(f"the GPUs' unit is {shown(unit)}, expected % or ratio", value=unit)
+        known: dict[str, int | None] = {}
+        self._gpus = [(name, _Values(_WHOLES[unit], name, known)) for name in names.values()]
+        self._rows.select(names)
+
+
+def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
+    """The layout for a table with a column for each GPU, as Grafana exports it; otherwise None."""
+    columns = dict(layout.columns)
+    gpu = columns.pop("gpu", None)
+    wide = replace(layout, columns=columns)
+    if gpu is not None:
+        return wide if gpu.startswith(EACH_COLUMN) else None
+    try:
+        names = Rows(start, [_TIME], wide).other_columns().values()
+    except TableRefused:
+        return None
+    is_wide = all(_GPU_NAME.search(name) and not _OTHER_METRIC.search(name) for name in names)
+    return wide if names and is_wide else None
+
+
+class _Values:
+    """Parses utilisation as basis points, and caches the results. `whole` means fully busy."""
+
+    def __init__(self, whole: int, name: str, known: dict[str, int | None] | None = None) -> None:
+        self._whole = whole
+        self._name = name
+        self._known = {} if known is None else known
+
+    def parse(self, text: str, row: int) -> int | None:
+        """None if the cell has no reading."""
+        if text in self._known:
+            return self._known[text]
+        number = self._parse(text.strip(), row)
+        if len(self._known) >= _CACHED_NUMBERS:
+            self._known.clear()
+        self._known[text] = number
+        return number
+
+    def _parse(self, text: str, row: int) -> int | None:
+        if has_no_reading(text):
+            return None
+        whole = 100 if text.endswith("%") else self._whole
+        exact = plain_number(text.removesuffix("%"))
+        if exact is None:
+            raise TableRefused(f"{self._name} {shown(text)} is not a number", row=row, value=text)
+        # Rounded first: exporters write 100.00000000000001.
+        bps = int((exact * BPS / whole).to_integral_value()) if abs(exact) <= BPS else -1
+        if not 0 <= bps <= BPS:
+            raise TableRefused(
+                f"{self._name} {shown(text)} is outside 0 to {whole}",
+                row=row,
+                value=text,
+                limit=[0, whole],
+            )
+        return bps

@@ -1,0 +1,162 @@
+"""The columns that a reader wants, and how they are recognised in a header."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from typing import Final
+
+from rackstream.errors import TableRefused
+from rackstream.tables.layout import Layout
+
+_MAX_NAME: Final = 300
+_FILLING: Final = re.compile(r"[\s_.#:*\ufeff\udca0-]+")
+_UNIT: Final = re.compile(
+    r"\(((?:[^()]|\([^()]*\))*)\)$|\[([^\[\]]*)\]$|(%)$|[_ ](ms|us|ns|s|seconds|pct|percent)$"
+)
+_POSITION: Final = re.compile(r"#([1-9]\d{0,4})(?: ?[(\[].*)?")
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column that a reader wants.
+
+    Attributes:
+        key: What a layout calls it.
+        names: Its usual names. The first that a header has once counts.
+        pattern: Finds it by a part of its name instead. Then a part of `given` is enough too.
+        given: The name or position that the user gave, perhaps with a unit.
+    """
+
+    key: str
+    names: tuple[str, ...]
+    is_required: bool = True
+    pattern: re.Pattern[str] | None = None
+    given: str | None = None
+
+    @property
+    def position(self) -> int:
+        """3 if the user gave `#3`; 0 if the user gave no position."""
+        found = _POSITION.fullmatch(self.given or "")
+        return int(found[1]) if found else 0
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Where a header has a column.
+
+    Attributes:
+        unit: "%" for `value (%)`; "" if there is none.
+        is_unit_given: Whether the unit is the user's, which replaces what the header says.
+        rank: 0 for the column's most usual name.
+    """
+
+    index: int
+    name: str
+    unit: str
+    is_unit_given: bool = False
+    rank: int = 0
+
+    @property
+    def label(self) -> str:
+        """All that is said about the column's unit or time zone."""
+        if self.is_unit_given:
+            return self.unit
+        return self.name if self.unit in self.name else f"{self.name} {self.unit}"
+
+    def with_unit_from(self, units: Sequence[str]) -> Place:
+        unit = units[self.index].strip(" ()[]") if self.index < len(units) else ""
+        return replace(self, unit=unit) if unit.strip("-") and not self.is_unit_given else self
+
+    def is_named(self, names: Iterable[str]) -> bool:
+        return name_and_unit(self.name)[0] in {name_and_unit(name)[0] for name in names}
+
+    def setting(self, key: str, unit: str) -> str:
+        """The layout's setting that gives this column another unit."""
+        return f"{key}=#{self.index + 1} ({unit})"
+
+
+def with_layout(columns: Sequence[Column], layout: Layout) -> list[Column]:
+    """The columns with the user's names, followed by those that the layout filters by.
+
+    Raises TableRefused if the layout names a column that the reader does not have.
+    """
+    keys = [column.key for column in columns]
+    for key in layout.columns:
+        if key not in keys:
+            raise TableRefused(
+                f"{layout.option} has the unknown key {key!r}; this file's columns are"
+                f" {', '.join(keys)}",
+                value=key,
+                limit=keys,
+            )
+    return [
+        *(replace(column, given=layout.columns.get(column.key)) for column in columns),
+        *(Column("only", (), is_required=False, given=name) for name, _ in layout.only),
+    ]
+
+
+class HeaderCells:
+    """The cells of a row that may be the header."""
+
+    def __init__(self, cells: Sequence[str]) -> None:
+        self._names = [cell.strip().lstrip("\ufeff") for cell in cells]
+        self._by_name: dict[str, list[int]] = {}
+        # Spreadsheets save empty cells after the last name.
+        last = max((index for index, name in enumerate(self._names) if name), default=-1)
+        for index, name in enumerate(self._names[: last + 1]):
+            self._by_name.setdefault(name_and_unit(name)[0], []).append(index)
+
+    def find(self, column: Column) -> tuple[Place, ...]:
+        """The places that match the column."""
+        if column.given is not None:
+            return self._given(column, column.given)
+        if column.pattern is not None:
+            return self._matching(column.pattern)
+        several: tuple[Place, ...] = ()
+        for rank, name in enumerate(column.names):
+            places = self._named(name, rank)
+            if len(places) == 1:
+                return places
+            several = several or places
+        return several
+
+    def _given(self, column: Column, given: str) -> tuple[Place, ...]:
+        if given in self._names:
+            return self._named(given)
+        if column.position:
+            places = self._places(range(len(self._names))[column.position - 1 : column.position])
+        elif column.pattern and (parts := self._matching(re.compile(re.escape(given), re.I))):
+            return parts
+        else:
+            places = self._named(given)
+        unit = name_and_unit(given)[1]
+        if not unit:
+            return places
+        same = tuple(place for place in places if place.unit.casefold() == unit.casefold())
+        return tuple(replace(place, unit=unit, is_unit_given=True) for place in same or places)
+
+    def _named(self, name: str, rank: int = 0) -> tuple[Place, ...]:
+        indexes = self._by_name.get(name_and_unit(name)[0], ())
+        # Where names differ in case or unit alone, the exact one counts.
+        exact = [index for index in indexes if self._names[index] == name]
+        return self._places(exact or indexes, rank)
+
+    def _matching(self, pattern: re.Pattern[str]) -> tuple[Place, ...]:
+        return self._places(index for index, name in enumerate(self._names) if pattern.search(name))
+
+    def _places(self, indexes: Iterable[int], rank: int = 0) -> tuple[Place, ...]:
+        names = self._names
+        return tuple(Place(i, names[i], name_and_unit(names[i])[1], rank=rank) for i in indexes)
+
+
+@lru_cache(maxsize=1_024)
+def name_and_unit(text: str) -> tuple[str, str]:
+    """`("value", "%")` for `Value [%]`: without case, spaces, underscores and hyphens."""
+    name = text.strip()[:_MAX_NAME]
+    unit = ""
+    if found := _UNIT.search(name):
+        name, unit = name[: found.start()], "".join(filter(None, found.groups()))
+    return _FILLING.sub("", name).casefold(), unit.strip()

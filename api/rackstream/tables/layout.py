@@ -1,0 +1,81 @@
+"""What a user says about a table that does not explain itself: `time=created,dates=day-first`."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from rackstream.errors import TableRefused
+
+DATE_ORDERS: Final = ("day-first", "month-first", "year-first")
+
+_CHOICES: Final = {"dates": DATE_ORDERS, "decimal": ("point", "comma"), "stamps": ("start", "end")}
+_MARKS: Final = {"point": ".", "comma": ","}
+
+# A column's name may contain commas.
+_NEXT_SETTING: Final = re.compile(r",(?=\s*\w+\s*=)")
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The settings of one table. docs/files.md describes them.
+
+    Attributes:
+        option: Where the user gives the layout, for error messages.
+        text: The layout as it was given.
+        columns: The file's name of a column, by the reader's key for it.
+        only: Pairs of a column and a value. Rows with another value are skipped.
+        decimal_mark: "." or ",".
+    """
+
+    option: str = "--layout"
+    text: str = ""
+    columns: Mapping[str, str] = field(default_factory=dict)
+    only: tuple[tuple[str, str], ...] = ()
+    sheet: str | None = None
+    dates: str | None = None
+    decimal_mark: str | None = None
+    stamps: str | None = None
+
+    @classmethod
+    def parse(cls, text: str, option: str = "--layout") -> Layout:
+        """Raises TableRefused. The keys of columns are checked when the table is read."""
+        settings: dict[str, str] = {}
+        only = []
+        for setting in filter(str.strip, _NEXT_SETTING.split(text)):
+            key, value = _pair(setting, option, "KEY=VALUE")
+            key = key.casefold()
+            if key == "only":
+                only.append(_pair(value, option, "only=COLUMN=VALUE"))
+            elif key in settings:
+                raise TableRefused(f"{option} has {key} twice", value=key)
+            elif value not in _CHOICES.get(key, (value,)):
+                raise TableRefused(
+                    f"{option} has {key}={value}, expected {' or '.join(_CHOICES[key])}",
+                    value=value,
+                    limit=list(_CHOICES[key]),
+                )
+            else:
+                settings[key] = value
+        sheet, dates, decimal, stamps = (
+            settings.pop(key, None) for key in ("sheet", "dates", "decimal", "stamps")
+        )
+        mark = _MARKS[decimal] if decimal else None
+        return cls(option, text, settings, tuple(only), sheet, dates, mark, stamps)
+
+    def remedy(self, *settings: str) -> str:
+        """The end of an error message that asks for one of these settings."""
+        return f"add {' or '.join(map(shlex.quote, settings))} to {self.option}"
+
+
+NO_LAYOUT: Final = Layout()
+
+
+def _pair(text: str, option: str, expected: str) -> tuple[str, str]:
+    key, _, value = map(str.strip, text.partition("="))
+    if not key or not value:
+        raise TableRefused(f"{option} has {text.strip()!r}, expected {expected}", value=text)
+    return key, value

@@ -1,0 +1,31 @@
+"""The command-line option that describes a table."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import click
+
+from rackstream.errors import TableRefused
+from rackstream.tables.layout import Layout
+
+_Command = TypeVar("_Command", bound=Callable[..., Any])
+
+
+def layout_option(example: str, name: str = "--layout") -> Callable[[_Command], _Command]:
+    """An option that passes a `Layout`. It may be repeated."""
+
+    def parse(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> Layout:
+        try:
+            return Layout.parse(",".join(texts), name)
+        except TableRefused as error:
+            raise click.UsageError(error.message) from None
+
+    return click.option(
+        name,
+        multiple=True,
+        callback=parse,
+        metavar="KEY=VALUE,…",
+        help=f"How to read the file, where it does not say: {example}. See docs/files.md.",
+    )
