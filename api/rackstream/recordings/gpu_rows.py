@@ -6,11 +6,12 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from itertools import chain, islice
 from typing import Final
 
 from rackstream.errors import TableRefused
-from rackstream.tables.columns import Column, name_and_unit
+from rackstream.tables.columns import Column
 from rackstream.tables.header import HEADER_ROWS, shown
 from rackstream.tables.layout import Layout
 from rackstream.tables.numbers import has_no_reading, plain_number
@@ -34,11 +35,10 @@ _HOST: Final = Column(
 )
 COLUMNS: Final = (_TIME, _VALUE, _GPU, _HOST)
 
-EACH_COLUMN: Final = "*"
-"""`gpu=*` in a layout says that each column besides the time is a GPU."""
-
 _GPU_NAME: Final = re.compile(r"gpu[\W_]{0,3}(?:\d|[0-9a-f]{8})", re.IGNORECASE)
-_OTHER_METRIC: Final = re.compile(r"temp|power|watt|mem|clock|fan", re.IGNORECASE)
+_OTHER_METRIC: Final = re.compile(
+    r"temp|power|watt|mem|clock|fan|\b(?:W|MiB|MHz)\b|°", re.IGNORECASE
+)
 
 _WHOLES: Final = {"": 100, "%": 100, "percent": 100, "pct": 100, "ratio": 1}
 """The value that means fully busy, by unit."""
@@ -58,11 +58,12 @@ class GpuRows:
         start = list(islice(rest, HEADER_ROWS))
         wide_layout = _wide_layout(start, layout)
         self._gpus: list[tuple[str, _Values]] = []
+        self._pattern, self._unit = _pattern_and_unit(layout.columns.get("gpu", "*"))
         if wide_layout is None:
-            self._rows = Rows(chain(start, rest), COLUMNS, layout)
+            self._rows = _long_rows(chain(start, rest), layout)
         else:
             self._rows = Rows(chain(start, rest), [_TIME], wide_layout)
-            self._select_gpus(layout)
+            self._select_gpus()
         self._timed = TimedRows(self._rows)
 
     @property
@@ -70,7 +71,7 @@ class GpuRows:
         """What to do if 1 means fully busy."""
         rows = self._rows
         if self._gpus:
-            return rows.layout.remedy(f"gpu={EACH_COLUMN} (ratio)")
+            return rows.layout.remedy(f"gpu={self._pattern} (ratio)")
         return rows.layout.remedy(rows.place("value").setting("value", "ratio"))
 
     @property
@@ -96,22 +97,41 @@ class GpuRows:
             for (identity, values), busy in zip(self._gpus, cells, strict=True):
                 yield row, (at_us + 500) // 1_000, values.parse(busy, row), identity
 
-    def _select_gpus(self, layout: Layout) -> None:
-        names = self._rows.other_columns()
+    def _select_gpus(self) -> None:
+        others, pattern = self._rows.other_columns(), self._pattern.casefold()
+        names = {i: name for i, name in others.items() if fnmatchcase(name.casefold(), pattern)}
         if not names:
-            raise TableRefused("the table has no column besides the time")
+            raise TableRefused(f"no column besides the time matches {shown(self._pattern)}")
         name, count = Counter(names.values()).most_common(1)[0]
         if count > 1:
             raise TableRefused(
                 f"{count} columns are called {shown(name)}: give each GPU its own name, for"
                 " example with its host"
             )
-        unit = name_and_unit(layout.columns.get("gpu", ""))[1].casefold()
+        unit = self._unit
         if unit not in _WHOLES:
             raise TableRefused(f"the GPUs' unit is {shown(unit)}, expected % or ratio", value=unit)
         known: dict[str, int | None] = {}
         self._gpus = [(name, _Values(_WHOLES[unit], name, known)) for name in names.values()]
         self._rows.select(names)
+
+
+def _long_rows(lines: Iterable[str], layout: Layout) -> Rows:
+    try:
+        return Rows(lines, COLUMNS, layout)
+    except TableRefused as error:
+        if not error.rule.startswith("column value is missing"):
+            raise
+        remedy = layout.remedy("gpu=*", "gpu=PREFIX*")
+        raise TableRefused(
+            f"{error.rule}. If each GPU has a column, {remedy}", row=error.row
+        ) from None
+
+
+def _pattern_and_unit(given: str) -> tuple[str, str]:
+    """`("GPU*", "ratio")` for `GPU* (ratio)`."""
+    pattern, _, unit = given.partition(" (")
+    return pattern, unit.removesuffix(")").casefold()
 
 
 def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
@@ -120,7 +140,7 @@ def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
     gpu = columns.pop("gpu", None)
     wide = replace(layout, columns=columns)
     if gpu is not None:
-        return wide if gpu.startswith(EACH_COLUMN) else None
+        return wide if "*" in gpu else None
     try:
         names = Rows(start, [_TIME], wide).other_columns().values()
     except TableRefused:

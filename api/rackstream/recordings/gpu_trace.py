@@ -260,7 +260,7 @@ def _check_identity(identity: str, row: int) -> None:
         )
     if not identity.isprintable():
         raise TableRefused(
-            f"the GPU's name {shown(identity)} contains unprintable characters",
+            f"the GPU's name {shown(identity)} contains unprintable characters: remove them",
             row=row,
             value=shown(identity),
         )

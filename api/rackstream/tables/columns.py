@@ -16,6 +16,8 @@ _FILLING: Final = re.compile(r"[\s_.#:*\ufeff\udca0-]+")
 _UNIT: Final = re.compile(
     r"\(((?:[^()]|\([^()]*\))*)\)$|\[([^\[\]]*)\]$|(%)$|[_ ](ms|us|ns|s|seconds|pct|percent)$"
 )
+_BRACKETS: Final = str.maketrans("\uff08\uff09\uff3b\uff3d", "()[]")
+"""The wide brackets of East Asian keyboards."""
 _POSITION: Final = re.compile(r"#([1-9]\d{0,4})(?: ?[(\[].*)?")
 
 
@@ -155,7 +157,7 @@ class HeaderCells:
 @lru_cache(maxsize=1_024)
 def name_and_unit(text: str) -> tuple[str, str]:
     """`("value", "%")` for `Value [%]`: without case, spaces, underscores and hyphens."""
-    name = text.strip()[:_MAX_NAME]
+    name = text.strip()[:_MAX_NAME].translate(_BRACKETS)
     unit = ""
     if found := _UNIT.search(name):
         name, unit = name[: found.start()], "".join(filter(None, found.groups()))

@@ -98,7 +98,7 @@ class Header:
         return shown(self.separator.join(self.names), 3 * _SHOWN_CHARS)
 
     def _fault(self, column: Column, layout: Layout) -> str:
-        name, places = column.given or column.names[0], self.places[column]
+        name, places = column.given or column.key, self.places[column]
         if places:
             listed = ", ".join(shown(place.name) for place in places[:_SHOWN_NAMES])
             settings = (f"{column.key}=NAME", f"{column.key}=#{places[0].index + 1}")
@@ -148,7 +148,8 @@ class Header:
         if len(below) <= max(place.index for place in self.required):
             return self
         cells = "".join(below[place.index].strip(" ()[]") for place in self.required)
-        if not cells or any(map(str.isdigit, cells)):
+        is_plain = {cell.strip(" ()[]") for cell in below} <= {"", "%", "-"}
+        if not (cells or is_plain) or any(map(str.isdigit, cells)):
             return self
         places = {
             column: tuple(place.with_unit_from(below) for place in places)

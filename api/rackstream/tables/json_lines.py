@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
+from typing import Final
 
 from rackstream.errors import TableRefused
+
+_NO_RECORD: Final = re.compile(r"[\[\]]?|```\w*|//.*")
+"""Empty lines, comments, and the brackets of a list that has an object in each line."""
 
 
 def is_json(start: Sequence[str]) -> bool:
     """Whether a file that begins with these lines is JSON rather than CSV."""
-    return "".join("".join(start)[:200].split()).startswith(('{"', "[{", "[["))
+    text = "".join(line[:100] for line in start if not _NO_RECORD.fullmatch(line.strip()))
+    return "".join(text.split()).startswith(('{"', "[{", "[["))
 
 
 def json_names(start: Sequence[str]) -> list[str]:
@@ -29,8 +35,9 @@ def json_rows(
 
 def _objects(lines: Iterable[str], decimal_mark: str) -> Iterator[tuple[int, dict[str, str]]]:
     for row, line in enumerate(lines, 1):
+        text = line.strip().removesuffix(",")
         try:
-            found = json.loads(line.strip() or "{}", parse_float=Decimal)
+            found = json.loads("{}" if _NO_RECORD.fullmatch(text) else text, parse_float=Decimal)
         except (ValueError, ArithmeticError, RecursionError):
             found = None
         if not isinstance(found, dict):

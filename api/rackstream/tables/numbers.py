@@ -17,7 +17,10 @@ _NO_READING: Final = frozenset({
 })  # fmt: skip
 
 # No-break spaces, also from files in Windows' code pages (see `table_lines`).
-_SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\udca0", " "))
+_SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\u3000\udca0", " "))
+_WIDE: Final = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
+"""The wide digits and signs of East Asian keyboards."""
+_PLAIN_CHARACTERS: Final = {**_SPACES, **_WIDE}
 
 _PLAIN: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,6})?")
 _COMMA: Final = re.compile(r"([+-]?\d+),(\d+(?:[eE][+-]?\d{1,6})?)")
@@ -45,9 +48,9 @@ _GROUPED: Final = re.compile(r"[1-9]\d{0,2}([, '’])\d{3}(?:\1\d{3})*(?:\.\d+)?
 _SWAP: Final = str.maketrans(",.", ".,")
 
 
-def with_plain_spaces(text: str) -> str:
-    """The text without surrounding spaces, and with plain ones for those that do not break."""
-    return text.translate(_SPACES).strip()
+def plain_text(text: str) -> str:
+    """The text stripped, and with plain characters for no-break spaces and wide digits."""
+    return text.translate(_PLAIN_CHARACTERS).strip()
 
 
 def has_no_reading(text: str) -> bool:
@@ -60,7 +63,7 @@ def plain_number(text: str) -> Decimal | None:
 
     Only for columns whose range excludes thousands: "1,234" is 1.234.
     """
-    spelled = with_plain_spaces(text)
+    spelled = plain_text(text)
     if _PLAIN.fullmatch(spelled):
         return Decimal(spelled)
     if found := _COMMA.fullmatch(spelled):
@@ -78,7 +81,7 @@ def ambiguous_mark(text: str) -> str | None:
 
 def decimal_mark(text: str) -> str | None:
     """The mark that the number shows to be decimal, as 1234,5 and 0.250 do; None if it does not."""
-    spelled = with_plain_spaces(text)
+    spelled = plain_text(text)
     if _DECIMAL_POINT.fullmatch(spelled):
         return "."
     return "," if _DECIMAL_COMMA.fullmatch(spelled) else None
@@ -102,7 +105,7 @@ def parse_count(text: str, separator: str, mark: str | None = None) -> int | Non
     spelled = text.strip()
     if spelled.isdecimal() and len(spelled) < _LONG:
         return int(spelled)
-    spelled = with_plain_spaces(spelled)
+    spelled = plain_text(spelled)
     mark = mark or ("." if separator == "," else decimal_mark(spelled))
     if mark is None and ambiguous_mark(spelled):
         return None
@@ -136,7 +139,7 @@ def parse_amounts(
         Malformed: Names the row.
         TableRefused: The column has both decimal points and decimal commas.
     """
-    cells = [(row, with_plain_spaces(text)) for row, text in cells]
+    cells = [(row, plain_text(text)) for row, text in cells]
     mark = layout.decimal_mark or _mark_of(cells, column, separator, max_amount)
     remedy = layout.remedy("decimal=point", "decimal=comma")
     amounts = []

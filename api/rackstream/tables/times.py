@@ -16,7 +16,7 @@ from rackstream.tables.numbers import (
     decimal_mark,
     is_rounded,
     plain_number,
-    with_plain_spaces,
+    plain_text,
 )
 from rackstream.tables.rows import Rows
 
@@ -125,7 +125,7 @@ class TimeColumn:
             number = plain_number(spelled)
             if number is not None:
                 return self._from_number(number, text, row)
-            spelled = self._iso(with_plain_spaces(spelled), text, row)
+            spelled = self._iso(plain_text(spelled), text, row)
         try:
             at = datetime.fromisoformat(spelled)
         except ValueError:

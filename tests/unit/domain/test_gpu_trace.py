@@ -99,12 +99,13 @@ def test_read_trace__additional_columns_in_any_order__are_found_by_name() -> Non
          "", {"a/0": [100, 200], "b/0": [300, 400]}),
         ('sep=,\n"Time","GPU 0","GPU 1"\n2027-03-15 10:00:00,1%,3%\n2027-03-15 10:01:00,2%,4%',
          "", {"GPU 0": [100, 200], "GPU 1": [300, 400]}),
-        ("when,left\n0,0.01\n60,0.02", "time=when,gpu=* (ratio)", {"left": [100, 200]}),
+        ("t,n1,remark\n0,0.01,x\n60,0.02,x", "time=t,gpu=N* (ratio)", {"n1": [100, 200]}),
+        ("Time,GPU 0\n,%\n0,1\n60,2", "", {"GPU 0": [100, 200]}),
         ("t,card,load\n0,a,1\n60,a,2", "time=t,gpu=card,value=load", {"a": [100, 200]}),
         (HEADER + "1,3/12/2027 23:58,a\n2,3/12/2027 23:59,a\n3,3/13/2027 0:00,a",
          "", {"a": [100, 200, 300]}),
     ],
-    ids=["nvidia-smi", "two hosts", "Grafana", "wide", "named", "a later row shows the order"],
+    ids=["nvidia-smi", "two hosts", "Grafana", "wide", "units", "named", "a later row shows the order"],
 )  # fmt: skip
 def test_read_trace__other_tools__are_read(text: str, layout: str, busy: dict) -> None:
     trace = read_trace(text.splitlines(True), "test", Layout.parse(layout))
@@ -130,7 +131,7 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted() -> N
         (
             ["value,container_ip\n"],
             1,
-            "column timestamp_anon is missing; the header is 'value,container_ip'",
+            "column time is missing; the header is 'value,container_ip'",
         ),
         (["value,value,timestamp_anon,container_ip\n"], 1, "column value occurs 2 times"),
         ([HEADER, "1,0,a\n", "1,60\n"], 3, "2 cells, the header has 3"),
@@ -152,7 +153,7 @@ def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted() -> N
         ([HEADER, "1,0,a\n", "1,1662858720000,a\n"], 3, "'1662858720000' is outside"),
         ([HEADER, "1,1.66286E+12,a\n"], 2, "'1.66286E\\+12' was rounded by a spreadsheet"),
         (["value (W),timestamp_anon,container_ip\n"], 1, "is in 'W', expected % or percent"),
-        (["Time,gpu0_temp,gpu0_util\n", "0,1,2\n"], 1, "add value=NAME to --layout"),
+        (["Time,gpu0_temp,gpu0_util\n", "0,1,2\n"], 1, "add value=NAME .* add 'gpu=\\*'"),
         (["Time,GPU 0,GPU 0\n"], None, "2 columns are called 'GPU 0'"),
         ([HEADER, "1,3/4/2027 0:00,a\n", "1,3/5/2027 0:00,a\n"], 2, "add dates=day-first or"),
         ([HEADER, "1,0,\n"], 2, "GPU's name has 0 characters"),

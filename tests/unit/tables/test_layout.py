@@ -20,6 +20,8 @@ def cells_of(text: str, layout: str = "") -> list[tuple[str, ...]]:
     ("text", "layout"),
     [
         ("Load,At\n1,2", ""),
+        ("value \uff08%\uff09,at\n1,2", ""),
+        ('// log\n[\n{"at": 2, "value": 1},\n]', ""),
         ("load,value,at\n9,1,2", ""),
         ("Load,At\nvalue,at\n1,2", ""),
         ("At (CET);End (CET);Value (EUR)\n2;3;1", ""),
@@ -53,7 +55,7 @@ def test_rows__usual_names_or_a_layout__find_the_columns(text: str, layout: str)
         ("", "value", "expected KEY=VALUE"),
         ("", "only=node", "expected only=COLUMN=VALUE"),
         ("", "at=a,at=b", "has at twice"),
-        ('[\n  {"at": 2, "value": 1}\n]', "", "row 1: the file is JSON, but"),
+        ('[{"at": 2, "value": 1}]', "", "row 1: the file is JSON, but"),
     ],
 )
 def test_rows__columns_unclear__names_cause_and_setting(text: str, layout: str, words: str) -> None:

@@ -22,8 +22,8 @@ from rackstream.operations.power.price_columns import (
 from rackstream.operations.power.price_times import PriceTimes, TimeCells
 from rackstream.tables.files import open_tables
 from rackstream.tables.header import shown
-from rackstream.tables.numbers import has_no_reading, parse_amounts, with_plain_spaces
-from rackstream.tables.rows import Rows
+from rackstream.tables.numbers import has_no_reading, parse_amounts, plain_text
+from rackstream.tables.rows import Rows, is_total
 from rackstream.types import EPOCH_SECONDS
 
 MAX_PRICES: Final = 120_000
@@ -114,6 +114,8 @@ def read_prices(path: Path, given: PriceFormat) -> PowerPrices:
                 ) from None
     if not prices.by_time:
         raise TableRefused("the file has no prices")
+    if prices.without_price:
+        prices.notes[f"Rows without a price: {prices.without_price:,}."] = None
     return PowerPrices(prices.by_time, prices.is_end, tuple(prices.notes))
 
 
@@ -126,6 +128,7 @@ class _Prices:
         self._date_order = given.layout.dates
         self.by_time: dict[int, Fraction] = {}
         self.is_end = False
+        self.without_price = 0
         self.notes: dict[str, None] = {}
 
     def add(self, lines: Iterable[str]) -> None:
@@ -161,8 +164,11 @@ class _Prices:
     def _cells(self, rows: Rows) -> tuple[list[TimeCells], list[tuple[int, str]]]:
         times, prices = [], []
         for row, cells in rows:
-            time, price, date, interval, repeated = map(with_plain_spaces, cells)
-            if has_no_reading(price) or (not _DIGIT.search(time) and rows.is_summary()):
+            time, price, date, interval, repeated = map(plain_text, cells)
+            if rows.is_summary() and (not _DIGIT.search(time) or is_total(date)):
+                continue
+            if has_no_reading(price):
+                self.without_price += 1
                 continue
             self._count += 1
             if self._count > MAX_PRICES:

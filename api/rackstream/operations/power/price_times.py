@@ -39,7 +39,7 @@ _TIME_OF_DAY: Final = re.compile(r"\d\d?:\d\d")
 _TIME_IN_DATE: Final = re.compile(r"[ T]+\d\d?:\d\d.*")
 _NOT_MIDNIGHT: Final = re.compile(r"[ T](?!0?0:00|12:00(?::00)? ?AM)\d\d?:\d\d")
 _END_OF_DAY: Final = re.compile(r"(?<=[ T])24(?=:00)")
-_NUMBERED_HOUR: Final = re.compile(r"(?:HE ?)?(\d\d?)(?::00){0,2} ?([Xx*]|DST)?")
+_NUMBERED_HOUR: Final = re.compile(r"(?:HE ?)?(\d\d?)(?::00|[.,]0){0,2} ?([Xx*]|DST)?")
 _YES: Final = frozenset({"y", "yes", "true", "1"})
 
 
@@ -265,7 +265,10 @@ class PriceTimes:
                 value=cell.time,
             )
         # A workbook gives a date the time 00:00.
-        return _TIME_IN_DATE.sub("", cell.date)
+        date = _TIME_IN_DATE.sub("", cell.date)
+        if plain_number(date) is not None:
+            raise _no_time(self._rows.place("date").name, date, cell.row)
+        return date
 
     def _seconds(self, cells: Sequence[TimeCells], texts: Sequence[str]) -> list[int]:
         rows = dict(zip(texts[::-1], (cell.row for cell in cells[::-1]), strict=True))
@@ -279,10 +282,13 @@ class PriceTimes:
     def _is_absolute(self, text: str, row: int) -> bool:
         number = plain_number(text)
         if number is not None and number < _FIRST_UNIX_TIME:
-            raise TableRefused(
-                f"{self._name} {shown(text)} is a number: format the column as date and time, and"
-                " save it again",
-                row=row,
-                value=text,
-            )
+            raise _no_time(self._name, text, row)
         return number is not None or _HAS_OFFSET.search(text) is not None
+
+
+def _no_time(name: str, number: str, row: int) -> TableRefused:
+    return TableRefused(
+        f"{name} {shown(number)} is a number: format the column as a date, and save it again",
+        row=row,
+        value=number,
+    )

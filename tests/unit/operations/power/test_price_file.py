@@ -113,6 +113,10 @@ LAYOUTS = {
         HOURS + "".join(f"2027-11-07,{n},{n}\n" for n in (1, 2, 25, *range(3, 25))),
         CHICAGO, "2027-11-07T05:00", [1, 2, 25, *range(3, 25)],
     ),
+    "hours as decimals, a total that adds them up": (
+        HOURS + "2027-01-05,1.0,7\n2027-01-05,2.0,8\nTotal,3,15\n",
+        CHICAGO, "2027-01-05T06:00", [7, 8],
+    ),
     "23 hours": (
         HOURS + "".join(f"2027-03-14,{n},{n}\n" for n in range(1, 24)),
         CHICAGO, "2027-03-14T06:00", list(range(1, 24)),
@@ -185,6 +189,15 @@ def test_read_prices__workbook_with_date_and_time_apart__joins_them(
     book.active.append([date(2027, 1, 5), time(7), price])
     book.save(path := tmp_path / "prices.xlsx")
     assert _hourly(path, zone=BERLIN) == (parse_utc("2027-01-05T06:00"), [-12.5])
+
+
+def test_read_prices__choices_of_the_reader__are_noted(tmp_path: Path) -> None:
+    (path := tmp_path / "a.csv").write_text("End (UTC),$/MWh\n1800000000,1\n1800003600,n/a\n")
+    assert read_prices(path, PriceFormat(zone=BERLIN)).notes == (
+        "Column 'End (UTC)' states its own time zone, so --zone does not apply.",
+        "The times in column 'End (UTC)' were read as the ends of intervals.",
+        "Rows without a price: 1.",
+    )
 
 
 def test_read_prices__a_sheet_for_each_month__reads_all(tmp_path: Path) -> None:
