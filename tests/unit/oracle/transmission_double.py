@@ -152,7 +152,6 @@ class Watch:
     def __init__(self, node: Node) -> None:
         self._node = node
         self.client = node
-        self.client = node
         self.oracle = SimpleNamespace(
             address=ORACLE,
             report=node.report,

@@ -1,0 +1,103 @@
+"""The compiler's input for each contract release, which block explorers need to verify a contract.
+
+`releases/NAME.sources.xz` is compressed JSON with two keys: `compilerVersion`, and `input`, which
+is solc's standard JSON input. The creation code's metadata commits to every source and its name,
+so both are kept exactly as they were compiled.
+"""
+
+from __future__ import annotations
+
+import json
+import lzma
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+from rackstream.chain import contract_releases
+
+_IMPORT: Final = re.compile(r'^\s*import\b[^;]*?"([^"]+)"\s*;', re.MULTILINE)
+
+_OUTPUTS: Final = {"*": {"*": ["abi", "evm.bytecode", "evm.deployedBytecode", "metadata"]}}
+
+
+@dataclass(frozen=True)
+class ReleaseSources:
+    """`compiler_version` has the form `0.8.37+commit.f401782d`."""
+
+    compiler_version: str
+    standard_input: Mapping[str, Any]
+
+    def path_of(self, contract: str) -> str:
+        """A contract's file, as in `contracts/access/Authority.sol`."""
+        (path,) = (
+            path
+            for path in self.standard_input["sources"]
+            if path.startswith("contracts/") and path.endswith(f"/{contract}.sol")
+        )
+        return str(path)
+
+    def input_of(self, contract: str) -> dict[str, Any]:
+        """The standard JSON input of one contract. Explorers show all the files that they get."""
+        sources, settings = self.standard_input["sources"], self.standard_input["settings"]
+        return _input_of([self.path_of(contract)], lambda path: sources[path]["content"], settings)
+
+
+def collect(
+    root: Path, contracts: Iterable[str], compiler_version: str, settings: Mapping[str, Any]
+) -> ReleaseSources:
+    """The files of these contracts in a checkout, with their imports. `settings` are solc's."""
+    paths = [
+        path.relative_to(root).as_posix()
+        for name in contracts
+        for path in (root / "contracts").rglob(f"{name}.sol")
+    ]
+    standard_input = _input_of(paths, lambda path: (root / path).read_bytes().decode(), settings)
+    return ReleaseSources(compiler_version, standard_input)
+
+
+def save(sources: ReleaseSources, release: str) -> Path:
+    """Write the sources of a release; returns the file's path."""
+    document = {"compilerVersion": sources.compiler_version, "input": sources.standard_input}
+    path = _file_of(release)
+    path.write_bytes(lzma.compress(json.dumps(document).encode()))
+    return path
+
+
+@cache
+def load(release: str) -> ReleaseSources:
+    """The sources of a release that this version has."""
+    document = json.loads(lzma.decompress(_file_of(release).read_bytes()))
+    return ReleaseSources(document["compilerVersion"], document["input"])
+
+
+def _file_of(release: str) -> Path:
+    return contract_releases.DIRECTORY / f"{release}.sources.xz"
+
+
+def _input_of(
+    paths: Iterable[str], read: Callable[[str], str], settings: Mapping[str, Any]
+) -> dict[str, Any]:
+    """The standard JSON input with these files and all that they import."""
+    remappings = [remapping.split("=") for remapping in settings["remappings"]]
+
+    def imported(importer: str, target: str) -> str:
+        if target.startswith("."):
+            return posixpath.normpath(posixpath.join(posixpath.dirname(importer), target))
+        prefix, folder = next(pair for pair in remappings if target.startswith(pair[0]))
+        return str(folder) + target.removeprefix(prefix)
+
+    waiting = list(paths)
+    contents: dict[str, str] = {}
+    while waiting:
+        if (path := waiting.pop()) not in contents:
+            contents[path] = read(path)
+            waiting += (imported(path, target) for target in _IMPORT.findall(contents[path]))
+    return {
+        "language": "Solidity",
+        "sources": {path: {"content": contents[path]} for path in sorted(contents)},
+        "settings": {**settings, "outputSelection": _OUTPUTS},
+    }
