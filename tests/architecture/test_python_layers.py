@@ -57,7 +57,7 @@ MAY_IMPORT = {
     "market": {"financing", "chain", *DOMAIN},
     "access": {"market", "chain", *DOMAIN},
     "service": {"store", "chain", *DOMAIN},
-    "agent": {"service", "recordings", "chain", *DOMAIN},
+    "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
     "client": {"chain", *DOMAIN},
     "mcp": {"client", *DOMAIN},
     "statement": {"financing", "chain", *DOMAIN},

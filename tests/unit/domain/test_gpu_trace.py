@@ -105,7 +105,7 @@ def test_read_trace__additional_columns_in_any_order__are_found_by_name() -> Non
         (HEADER + "1,3/12/2027 23:58,a\n2,3/12/2027 23:59,a\n3,3/13/2027 0:00,a",
          "", {"a": [100, 200, 300]}),
     ],
-    ids=["nvidia-smi", "two hosts", "Grafana", "wide", "units", "named", "a later row shows the order"],
+    ids=["nvidia-smi", "two hosts", "Grafana", "wide", "units", "named", "later row"],
 )  # fmt: skip
 def test_read_trace__other_tools__are_read(text: str, layout: str, busy: dict) -> None:
     trace = read_trace(text.splitlines(True), "test", Layout.parse(layout))
