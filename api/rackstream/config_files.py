@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
 from io import BufferedReader
+from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -24,9 +25,21 @@ MAX_DEPTH: Final = 32
 
 _SHALLOW: Final = f"at most {MAX_DEPTH} levels of nesting"
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-# tomllib needs quadratic time and memory for the parts of a dotted key.
-_KEY_PART: Final = r"""(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.[ \t]*+"""
-_DEEP_KEY: Final = re.compile(rf"(?:^|[{{,])[ \t\[]*+(?:{_KEY_PART}){{{MAX_DEPTH}}}", re.MULTILINE)
+_STRING_OR_COMMENT: Final = re.compile(
+    r'"{3}(?:[^"\\]|\\.|"(?!""))*+"{0,5}|"(?:[^"\\\n]|\\.)*+"?'
+    r"|'{3}(?:[^']|'(?!''))*+'{0,5}|'[^'\n]*+'?|#[^\n]*+",
+    re.DOTALL,
+)
+_DEEP_KEY: Final = re.compile(rf"(?:\.[\w \t-]*+){{{MAX_DEPTH}}}")
+
+_HINTS: Final = {
+    re.compile(r"^\s*```"): "remove the lines with ```",
+    re.compile("[\u00a0\u202f]"): "replace the no-break spaces with plain ones",
+    re.compile("[\u2018\u2019\u201c\u201d\u201e]"): 'replace the curly quotation marks with "',
+    re.compile(r"/[/*]"): "remove the comments with // or /*",
+    re.compile(r",\s*+\}"): "remove the comma before }",
+}
+"""Usual causes of a syntax error, as they appear outside strings."""
 
 OnMistake = Callable[[InvalidInput], None]
 """Gets each duplicate or unknown key. A command refuses the file; a service warns and starts."""
@@ -114,19 +127,27 @@ def _parse(
 
     if not text.strip():
         raise _malformed(path, f"{syntax}, but it is empty")
+    structure = _STRING_OR_COMMENT.sub("_", text)
+    if _is_too_deep(structure):
+        raise _malformed(path, _SHALLOW)
     try:
         if syntax == "JSON":
             value = json.loads(text, object_pairs_hook=table_of, parse_float=parse_float)
-        elif _DEEP_KEY.search(text):
-            raise _malformed(path, _SHALLOW)
         else:
-            value = tomllib.loads(text, parse_float=parse_float)
-    except RecursionError:
-        raise _malformed(path, _SHALLOW) from None
+            value = tomllib.loads(text + "\n", parse_float=parse_float)
     except ValueError as error:
-        raise _malformed(path, f"valid {syntax} ({error})") from None
+        hints = "".join(f"; {hint}" for cause, hint in _HINTS.items() if cause.search(structure))
+        raise _malformed(path, f"valid {syntax} ({error}){hints}") from None
     _check_values(path, value, 0)
     return value
+
+
+def _is_too_deep(structure: str) -> bool:
+    """Checked before parsing. Ethereum's libraries raise the recursion limit so far that `json` can
+    overflow the stack, and `tomllib` needs quadratic memory for the parts of a dotted key.
+    """
+    depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
+    return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
 
 
 def _check_values(path: Path, value: object, depth: int) -> None:

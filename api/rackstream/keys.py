@@ -10,8 +10,9 @@ from urllib.parse import urlsplit
 
 from pydantic import SecretStr
 
+from rackstream.config_files import read_text
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import KeyRefused, host_of
+from rackstream.errors import KeyRefused, Malformed, host_of
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 WELL_KNOWN_ACCOUNTS: Final = frozenset(
@@ -93,9 +94,9 @@ def _open_keystore(keystore: Path | None, password_file: Path | None) -> Signer:
     if keystore is None or password_file is None:
         raise KeyRefused("a keystore needs a password file")
     try:
-        content = keystore.read_text(encoding="utf-8-sig")
-        password = password_file.read_text(encoding="utf-8-sig").rstrip("\r\n")
-    except (OSError, UnicodeDecodeError) as error:
+        content = read_text(keystore)
+        password = read_text(password_file).rstrip("\n")
+    except Malformed as error:
         raise KeyRefused(f"the keystore or its password cannot be read: {error}") from None
     return Signer.from_keystore(content, password)
 

@@ -24,7 +24,7 @@ from contextlib import suppress
 import httpx
 import structlog
 
-from rackstream.agent import gpu_manifest, preflight
+from rackstream.agent import gpu_list, gpu_manifest, preflight
 from rackstream.agent.health import serving_health
 from rackstream.agent.outbox import Outbox
 from rackstream.agent.sampler import Sampler
@@ -106,7 +106,7 @@ def _write_manifest(arguments: Namespace) -> int:
     redact_libraries()
     try:
         if arguments.list is not None:
-            uuids = gpu_manifest.listed_in(arguments.list)
+            uuids = gpu_list.listed_in(arguments.list)
         else:
             uuids = asyncio.run(gpu_manifest.listed_by(_listing_meter(arguments)))
         print(gpu_manifest.write(arguments, uuids), file=sys.stderr)

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from datetime import UTC, datetime
 from pathlib import Path
 
 from rackstream.agent.sources.live import Meter
+from rackstream.config_files import read_json
 from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.errors import Incoherent, InvalidInput, Malformed, SourceUnavailable
+from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
+from rackstream.errors import Incoherent, InvalidInput, SourceUnavailable
 from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
 
-# `nvidia-smi -L` also lists MIG instances, as MIG-GPU-… or MIG-…
-_UUID = re.compile(r"(?<![\w-])GPU-[\w-]+")
 _STANDARD_OUTPUT = Path("-")
 
 
@@ -33,7 +31,7 @@ def add_arguments(parser: ArgumentParser) -> None:
         "--list",
         type=Path,
         metavar="FILE",
-        help="list the GPUs in a file: one UUID in each line, or the output of `nvidia-smi -L`",
+        help="list the GPUs in a file: a UUID or serial number a line, or `nvidia-smi -L`'s output",
     )
     parser.add_argument(
         "--since",
@@ -64,18 +62,6 @@ async def listed_by(meter: Meter) -> list[str]:
     return [gpu.uuid for gpu in readings.gpus]
 
 
-def listed_in(path: Path) -> list[str]:
-    """The UUIDs in a text file. Raises Malformed."""
-    try:
-        text = path.read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
-        raise Malformed("list", str(path), f"a text file ({error})") from None
-    uuids = _UUID.findall(text) or [line.strip() for line in text.splitlines() if line.strip()]
-    if not uuids:
-        raise Malformed("list", str(path), "a file with the UUIDs of GPUs")
-    return uuids
-
-
 def write(arguments: Namespace, uuids: list[str]) -> str:
     """Write the manifest; returns a summary.
 
@@ -92,7 +78,7 @@ def write(arguments: Namespace, uuids: list[str]) -> str:
     if path.exists():
         if not arguments.add:
             raise InvalidInput(f"{path} exists: use --add to extend it, or --file for another")
-        existing = GpuSet.from_manifest(path.read_bytes())
+        existing = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))
         if existing.cluster_id != arguments.cluster:
             raise Incoherent(
                 f"{path} is of cluster {existing.cluster_id}, not {arguments.cluster}",

@@ -165,7 +165,7 @@ def parse(content: bytes, chain_id: int, source: str) -> Deployment:
     """The deployment in a record. Raises DeploymentMalformed, which names `source`."""
     try:
         deployment = _deployment(json.loads(content))
-    except (InvalidInput, ValueError, KeyError, TypeError, AttributeError) as error:
+    except (InvalidInput, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise DeploymentMalformed(source, f"{type(error).__name__}: {error}") from error
     if deployment.chain_id != chain_id:
         raise DeploymentMalformed(

@@ -116,7 +116,11 @@ def _serve(settings: GatewaySettings) -> int:
     request_log.configure(settings.log_level, gateway=signer.address)
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     payments = deployment.address_of("InferencePayments")
-    fleet = load_fleet(settings.fleet, gateway_domain(settings.chain_id, payments))
+    fleet = load_fleet(
+        settings.fleet,
+        gateway_domain(settings.chain_id, payments),
+        lambda mistake: _log.warning("mistake in the fleet file", error=mistake.message),
+    )
     name = f"gateway_{signer.address[2:].lower()}"
     with (
         closing(listen(settings.host, settings.port)) as socket,

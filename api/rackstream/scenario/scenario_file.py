@@ -38,12 +38,11 @@ Amounts are exact: at most six decimals, a dot before them.
 
 from __future__ import annotations
 
-import json
-import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.config_files import check_keys, read_table
 from rackstream.domain.amounts import parse_amount
 from rackstream.errors import Malformed
 from rackstream.scenario.plan import BPS, USD, LifePlan, LoanPlan, RentFrom
@@ -51,16 +50,30 @@ from rackstream.scenario.plan import BPS, USD, LifePlan, LoanPlan, RentFrom
 _MAX_BYTES: Final = 100_000
 
 
+_KEYS: Final = {
+    "": ("name", "months", "gpus", "shares", "loans", "rent"),
+    "gpus": (
+        "count", "price", "powerWatts", "idleWatts", "pue", "energyPerKwh", "otherCostPerHour",
+        "reservePercent", "reserveTarget", "resalePrice",
+    ),
+    "shares": ("count", "price", "onOrderPercent", "returnedPercent"),
+    "loans": ("principal", "ratePercent", "payments"),
+    "rent": ("perGpuHour", "monthsInAdvance", "leastCoverage"),
+    "rent.perGpuHour": ("fromMonth", "price"),
+}  # fmt: skip
+
+
 class _Table:
-    """One table of the file. Each field is taken once; what is left over is unknown."""
+    """One table of the file."""
 
     def __init__(self, name: str, value: object) -> None:
         if not isinstance(value, dict):
             raise Malformed(name or "file", value, "a table of fields")
-        self._name, self._left = name, dict(value)
+        check_keys(value, _KEYS[name.partition("[")[0]], name or "the scenario")
+        self._name, self._fields = name, value
 
     def _take(self, field: str, default: object = None) -> tuple[str, Any]:
-        value = self._left.pop(field, default)
+        value = self._fields.get(field, default)
         name = f"{self._name}.{field}" if self._name else field
         if value is None:
             raise Malformed(name, None, "a value")
@@ -86,7 +99,7 @@ class _Table:
         return amount
 
     def optional_number(self, field: str, unit: int) -> int | None:
-        return self.number(field, unit) if field in self._left else None
+        return self.number(field, unit) if field in self._fields else None
 
     def table(self, field: str) -> _Table:
         return _Table(*self._take(field))
@@ -97,28 +110,11 @@ class _Table:
             raise Malformed(name, value, "a list of tables")
         return [_Table(f"{name}[{number}]", one) for number, one in enumerate(value, 1)]
 
-    def end(self) -> None:
-        """Raise Malformed for a field that nobody asked for."""
-        for unknown in self._left:
-            raise Malformed("field", f"{self._name}.{unknown}".lstrip("."), "a known one")
-
 
 def read_plan(path: Path) -> LifePlan:
     """Read a scenario. Raises InvalidInput with the field, its value and the limit."""
-    try:
-        content = path.read_bytes()
-    except OSError as error:
-        raise Malformed("file", str(path), f"readable ({error.strerror})") from None
-    if len(content) > _MAX_BYTES:
-        raise Malformed("file", str(path), f"at most {_MAX_BYTES:,} bytes")
-    try:
-        # Editors on Windows write a byte order mark, or UTF-16.
-        text = content.decode(json.detect_encoding(content))
-        # As text, prices keep the decimals that were typed.
-        document = tomllib.loads(text, parse_float=str)
-    except (ValueError, RecursionError) as error:
-        raise Malformed("file", str(path), f"valid TOML ({error})") from None
-    return parse_plan(document)
+    # As text, prices keep the decimals that were typed.
+    return parse_plan(read_table(path, _MAX_BYTES, parse_float=str))
 
 
 def parse_plan(document: Mapping[str, object]) -> LifePlan:
@@ -126,7 +122,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
     top = _Table("", document)
     gpus, shares, rent = top.table("gpus"), top.table("shares"), top.table("rent")
     loans, prices = top.tables("loans", []), rent.tables("perGpuHour")
-    plan = LifePlan(
+    return LifePlan(
         name=top.text("name"),
         months=top.number("months", 1),
         gpus=gpus.number("count", 1),
@@ -157,10 +153,3 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
         months_in_advance=rent.number("monthsInAdvance", 1, 0),
         coverage_bps=rent.number("leastCoverage", BPS, 0),
     )
-    _end_all([top, gpus, shares, rent, *loans, *prices])
-    return plan
-
-
-def _end_all(tables: Sequence[_Table]) -> None:
-    for table in tables:
-        table.end()

@@ -18,6 +18,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
+from rackstream.formatting import is_formula
 from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Payout
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ _WIDTHS: Final = {
 
 # XML 1.0 has no form for these.
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+_CONTROL: Final = re.compile("[\x00-\x1f]")
 
 _Row = Sequence[object]
 
@@ -170,9 +172,17 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
         with target.open("w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file, lineterminator="\n")
             writer.writerow(columns)
-            writer.writerows([_text(value) for value in row] for row in rows)
+            writer.writerows([_csv_cell(value) for value in row] for row in rows)
         written.append(target)
     return written
+
+
+def _csv_cell(value: object) -> str:
+    """An apostrophe keeps a text from becoming a formula, also where semicolons separate cells."""
+    if not isinstance(value, str):
+        return _text(value)
+    parts = _CONTROL.sub("\ufffd", value).split(";")
+    return ";".join(f"'{part}" if is_formula(part.lstrip(' "')) else part for part in parts)
 
 
 def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:

@@ -7,7 +7,7 @@ from rackstream.agent.sources.live import Reading
 from rackstream.errors import SourceUnavailable
 
 
-def lines(serial: str, partition: int = 0, **values: float) -> str:
+def lines(serial: str, partition: int | str = 0, **values: float) -> str:
     labels = f'card_model="0x74a1",gpu_id="3",gpu_partition_id="{partition}",hostname="node-a"'
     return "".join(
         f'{name}{{{labels},serial_number="{serial}"}} {value}\n' for name, value in values.items()
@@ -41,3 +41,34 @@ def test_parse_amd__unhealthy_gpu_or_none_of_its_activity__is_missing() -> None:
 def test_parse_amd__no_gpu__is_unavailable() -> None:
     with pytest.raises(SourceUnavailable, match="no GPU has gpu_gfx_activity"):
         parse_amd("go_threads 5\n")
+
+
+@pytest.mark.parametrize("prefix", ["amd_", "site2_"])
+def test_parse_amd__prefixed_names__are_read(prefix: str) -> None:
+    values = {f"{prefix}gpu_gfx_activity": 80, f"{prefix}gpu_average_package_power": 400}
+    assert parse_amd(lines("A", **values)).gpus == (Reading("A", 8_000, None, 400_000, 0),)
+
+
+def test_parse_amd__gpu_without_partitions__is_read() -> None:
+    assert parse_amd(lines("A", "NA", gpu_gfx_activity=80)).gpus[0].busy_bps == 8_000
+
+
+def two_gpus(labels: str) -> str:
+    return "".join(
+        f'gpu_gfx_activity{{gpu_id="{number}",{labels.format(number)}}} {busy}\n'
+        for number, busy in ((1, 80), (2, 20))
+    )
+
+
+@pytest.mark.parametrize("serial", ["", "N/A", "0x0000"])
+def test_parse_amd__no_serial_number__needs_the_uuid(serial: str) -> None:
+    gpus = parse_amd(two_gpus(f'serial_number="{serial}",gpu_uuid="{{}}-aa"')).gpus
+    assert [(gpu.uuid, gpu.busy_bps) for gpu in gpus] == [("1-aa", 8_000), ("2-aa", 2_000)]
+    with pytest.raises(SourceUnavailable, match="GPU 1 has no serial_number: add GPU_UUID"):
+        parse_amd(two_gpus(f'serial_number="{serial}"'))
+
+
+def test_parse_amd__shared_serial_number__is_the_mean_and_is_reported() -> None:
+    readings = parse_amd(two_gpus('serial_number="A"'))
+    assert readings.gpus == (Reading("A", 5_000, None, None, 0),)
+    assert readings.missing == ("GPUs 1, 2 share the name A and count as one",)

@@ -210,3 +210,23 @@ def test_parse_dcgm__any_text__gives_valid_readings_or_is_unavailable(text: str)
         assert 0 <= gpu.xid <= UINT16_MAX
         assert gpu.energy_mj is None or 0 <= gpu.energy_mj <= UINT64_MAX
         assert gpu.power_mw is None or gpu.power_mw >= 0
+
+
+@pytest.mark.parametrize(("uuid", "pod"), [("UUID", "pod"), ("uuid", "pod_name")])
+def test_parse_dcgm__lines_for_each_pod__leave_the_gpus_own(uuid: str, pod: str) -> None:
+    # Measured over different periods, a pod's part can exceed the whole.
+    pods = {"": 90, f',{pod}="a"': 95, f',{pod}="b"': 0}
+    text = "".join(f'DCGM_FI_DEV_GPU_UTIL{{{uuid}="GPU-a"{k}}} {v}\n' for k, v in pods.items())
+    assert parse_dcgm(text).gpus == (Reading("GPU-a", 9_000, None, None, 0),)
+
+
+def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once() -> None:
+    busy = instance(1, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 1)
+    text = "".join(busy.replace("}", f',pod="{pod}"}}') for pod in "abc")
+    text += instance(2, "3g.40gb", "DCGM_FI_PROF_GR_ENGINE_ACTIVE", 0)
+    assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [5_000]
+
+
+def test_parse_dcgm__no_uuid__names_the_label() -> None:
+    with pytest.raises(SourceUnavailable, match="no line has the label UUID"):
+        parse_dcgm('DCGM_FI_DEV_GPU_UTIL{gpu="0"} 90')

@@ -211,3 +211,9 @@ async def test_close__of_the_source__closes_the_meter() -> None:
     assert source.energy_source is EnergySource.METERED
     await source.close()
     assert meter.is_closed
+
+
+async def test_collect__counter_that_stays_0__integrates_the_power() -> None:
+    source = LiveSource(showing(Reading("GPU-a", 9_000, 0, 500_000, 0)), INTERVAL)
+    energies = [one.samples[0].energy_mj for one in await run(source, 0, 190_000)]
+    assert energies == [30_000_000, 60_000_000, 90_000_000]

@@ -176,3 +176,11 @@ def test_stand_in__everything_it_offers__is_in_the_real_module() -> None:
     offered = [name for name in dir(NvmlStandIn) if name.startswith(("nvml", "NVML"))]
     assert len(offered) >= 18
     assert all(hasattr(pynvml, name) for name in offered)
+
+
+async def test_read__counter_at_0__has_the_power_from_then_on() -> None:
+    nvml = NvmlStandIn(Gpu("GPU-a", energy_mj=0, power_mw=500_000))
+    meter = NvmlMeter(nvml)
+    assert (await meter.read()).gpus[0].power_mw == 500_000
+    nvml.gpus[0].energy_mj = 7
+    assert (await meter.read()).gpus[0].power_mw == 500_000

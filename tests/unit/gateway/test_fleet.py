@@ -176,6 +176,9 @@ def test_load_fleet__two_quotes__uses_the_one_valid_longer(
         {"gpus": [0]},
         {"url": "ftp://server"},
         {"tokenizer": "unheard-of"},
+        {"tokenizer": {"name": "demo"}},
+        {"apiKeyFile": "\0"},
+        {"GPUs": ["GPU-a"]},
         {"models": {"unquoted": "own"}},
         {"clusterId": 2},
         {"apiKeyFile": "/nowhere"},
@@ -215,3 +218,27 @@ def test_load_fleet__statement_by_another_owner_than_quoted__is_refused(tmp_path
     path.write_text(json.dumps(content | {"statements": [other]}))
     with pytest.raises(ConfigurationError, match="names the owner"):
         load_fleet(path, DOMAIN)
+
+
+def test_load_fleet__misspelt_and_duplicate_keys__fail_the_check_but_only_warn_a_service(
+    tmp_path: Path,
+) -> None:
+    path = written(tmp_path, served_model("a").signed, GPUs=["GPU-a"])
+    with pytest.raises(ConfigurationError, match="'GPUs' in upstream 1: did you mean 'gpus'"):
+        load_fleet(path, DOMAIN)
+    path.write_text(path.read_text().replace('"slots": 2', '"slots": 2, "slots": 3'))
+
+    mistakes = []
+    (server,) = load_fleet(path, DOMAIN, mistakes.append).servers(FIRST)
+
+    assert [mistake.value for mistake in mistakes] == ["slots", "GPUs"]
+    assert server.slots == 3
+
+
+def test_load_fleet__utf_16__is_read_and_so_is_its_key_file(tmp_path: Path) -> None:
+    key = tmp_path / "key"
+    key.write_text("secret\r\n", "utf-16")
+    path = written(tmp_path, served_model("a").signed, apiKeyFile=str(key))
+    path.write_text(path.read_text(), "utf-16")
+
+    assert load_fleet(path, DOMAIN).servers(FIRST)[0].headers == {"authorization": "Bearer secret"}

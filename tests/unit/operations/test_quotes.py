@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,11 +12,13 @@ from ape.api import AccountAPI
 
 from rackstream.domain.payments.prices import Price, Quote, gateway_domain
 from rackstream.domain.signing.codec import gpu_id_of
+from rackstream.errors import Malformed
 from rackstream.gateway.inference.fleet import load_fleet
 from rackstream.operations import quotes
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import SHARE, Scenario
+from tests.unit.gateway.test_fleet import served_model, written
 
 UNTIL = 2**33
 
@@ -69,3 +72,24 @@ def test_put__again_and_another_server__gateway_reads_the_newest(
     assert quotes.describe(signed).startswith(
         f"cluster {live_cluster}, tiny, for a million tokens: input $0.200000, output $0.400000; "
     )
+
+
+def test_put__server_with_an_api_key__keeps_it(tmp_path: Path) -> None:
+    signed = served_model("a").signed
+    fleet = written(tmp_path, signed, url=server(1).url, apiKeyFile="key")
+
+    quotes.put(fleet, signed, server(1))
+
+    (entry,) = json.loads(fleet.read_text())["upstreams"]
+    assert (entry["apiKeyFile"], entry["slots"]) == ("key", 8)
+
+
+@pytest.mark.parametrize("text", ["", "{", "[]", '{"quotes": [1]}', '{"upstreams": null}'])
+def test_put__invalid_fleet_file__is_refused_and_unchanged(tmp_path: Path, text: str) -> None:
+    fleet = tmp_path / "fleet.json"
+    fleet.write_text(text)
+
+    with pytest.raises(Malformed, match="expected"):
+        quotes.put(fleet, served_model("a").signed, server(1))
+
+    assert fleet.read_text() == text

@@ -195,3 +195,12 @@ def test_transmitting_key__none_or_several_or_forbidden__refused(
 ) -> None:
     with pytest.raises(KeyRefused, match=words):
         given(values).transmitting_key()
+
+
+def test_transmitting_key__files_in_utf_16__are_read(
+    given: OracleSettingsFrom, keystore: dict[str, str], tmp_path: Path
+) -> None:
+    for name, path in keystore.items():
+        (tmp_path / name).write_text(Path(path).read_text(), "utf-16", newline="\r\n")
+    settings = given(REMOTE | {name: str(tmp_path / name) for name in keystore})
+    assert address_of(settings.transmitting_key()) == OTHER_ADDRESS

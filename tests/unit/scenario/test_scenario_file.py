@@ -43,7 +43,7 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(
         (("months = 36", "months = 1200"), "months is 1,200, must be 1 to 120"),
         (("months = 36", "months = 3.5"), "months is '3.5', expected a whole number"),
         (("months = 36", "months = true"), "months is True, expected a number"),
-        (("months = 36", "month = 36"), "months is None, expected a value"),
+        (("months = 36", "month = 36"), "'month' in the scenario: did you mean 'months'?"),
         (("count = 64\n", "count = 2000000\n"), "gpus.count is 2,000,000, must be 1 to 1,000,000"),
         (("price = 40000 ", "price = -1 "), "gpus.price is -1, expected a number of 0 or more"),
         (("price = 40000 ", 'price = "1,5" '), "the comma is ambiguous"),
@@ -65,7 +65,7 @@ def test_read_plan__saved_by_an_editor_on_windows__is_the_same(
             ),
             "rent.perGpuHour is [], expected a price from month 1 on",
         ),
-        (("leastCoverage", "leastCover"), "expected a known one"),
+        (("leastCoverage", "leastCover"), "did you mean 'leastCoverage'?"),
         (("[[loans]]", "[loans]"), "expected a list of tables"),
         (('name = "Our first 64 GPUs"', 'name = " "'), "expected a text"),
         (("Our first", "Our " + 80 * "x"), "92 characters in the name, at most 80 are allowed"),
@@ -100,7 +100,7 @@ def test_plan_of__neither_a_scenario_nor_a_file__is_refused(name: str) -> None:
 
 def test_read_plan__not_toml__is_refused(tmp_path: Path) -> None:
     path = tmp_path / "plan.toml"
-    path.write_bytes(b"\xff\xfe\xff")
+    path.write_text("[gpus")
     with pytest.raises(InvalidInput, match="valid TOML"):
         read_plan(path)
     path.write_text("x" * 100_001)

@@ -134,3 +134,21 @@ def test_year_and_zone__impossible__are_refused() -> None:
     for name in ("Berlin", "../etc/passwd", ""):
         with pytest.raises(Malformed):
             parse_zone(name)
+
+
+@pytest.mark.parametrize(
+    ("symbol", "cell"),
+    [
+        ("RACK-1", "RACK-1"),
+        ("=1+1", "'=1+1"),
+        (" @SUM(A1)", "' @SUM(A1)"),
+        ("A;-1+1;", "A;'-1+1;"),
+        ("A\r=1+1", "A\ufffd=1+1"),
+    ],
+)
+def test_write_csv__any_symbol__is_no_formula(tmp_path: Path, symbol: str, cell: str) -> None:
+    day = replace(STATEMENT.earned[0], share=replace(SHARE, symbol=symbol))
+    earned, _ = write_csv(replace(STATEMENT, earned=(day,)), tmp_path / "mine.csv")
+
+    _, row = csv.reader(io.StringIO(earned.read_text(encoding="utf-8")))
+    assert row[2] == cell

@@ -1,16 +1,20 @@
 """The metrics of AMD's Device Metrics Exporter:
 
 - gpu_gfx_activity: utilisation in percent.
-- gpu_energy_consumed: a counter in microjoules; if missing, gpu_package_power or
+- gpu_energy_consumed: a counter in microjoules; if missing or 0, gpu_package_power or
   gpu_average_package_power (W), which is integrated.
 - gpu_health: 0 after an error that makes the GPU unusable. Then it has no reading.
 
-The label serial_number identifies a GPU; gpu_uuid is not exported by default. In partitioned mode,
-the values of the whole GPU are those of partition 0.
+The names can have any prefix (MetricsFieldPrefix); AMD's example configuration sets `amd_`.
+
+The label serial_number identifies a GPU. A GPU without one needs the label gpu_uuid, which is not
+exported by default. In partitioned mode, the values of the whole GPU are those of partition 0. A
+GPU that has no partitions has the partition NA.
 """
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from decimal import Decimal
 
@@ -31,26 +35,48 @@ _UNITS = {
     _AVERAGE_POWER: WATTS,
     _HEALTH: Unit(Decimal(1), 1),
 }
+_PREFIX = re.compile(rf"^\w+?(?=(?:{'|'.join(_UNITS)})\{{)", re.MULTILINE)
+
+_WHOLE_GPU = ("", "0", "NA")
+_PLACEHOLDER = re.compile(r"(?:0x)?[0-]*|(?:0x)?f{8,}|n/?a|none|null|unknown|not .*", re.IGNORECASE)
+
+
+def is_serial_number(text: str) -> bool:
+    """False for the texts that stand in for a missing serial number, such as N/A."""
+    return _PLACEHOLDER.fullmatch(text.strip()) is None
 
 
 def parse_amd(text: str) -> Readings:
     """Parse the exporter's metrics. Raises SourceUnavailable if no GPU in it has a utilisation."""
-    metrics, missing = metrics_in(text, _UNITS)
-    gpus: defaultdict[str, dict[str, int]] = defaultdict(dict)
-    for name, labels, value in metrics:
-        serial = labels.get("serial_number")
-        if serial and labels.get("gpu_partition_id", "0") in ("", "0"):
-            gpus[serial][name] = value
+    metrics, missing = metrics_in(_PREFIX.sub("", text), _UNITS)
+    # By the GPU's name, then by the exporter's number of the device.
+    gpus: defaultdict[str, dict[str, dict[str, int]]] = defaultdict(dict)
+    for metric, labels, value in metrics:
+        if labels.get("gpu_partition_id", "") in _WHOLE_GPU:
+            names = (labels.get("serial_number", ""), labels.get("gpu_uuid", ""))
+            name = next(filter(is_serial_number, names), "")
+            gpus[name].setdefault(labels.get("gpu_id", "?"), {})[metric] = value
+    missing += (
+        f"GPU {number} has no serial_number: add GPU_UUID to the exporter's GPUConfig.Labels"
+        for number in gpus.pop("", {})
+    )
     readings = []
-    for serial, values in sorted(gpus.items()):
-        if values.get(_HEALTH) == 0:
-            missing.append(f"GPU {serial} is unhealthy")
-        elif _BUSY not in values:
-            missing.append(f"GPU {serial} has no {_BUSY}")
+    for name, by_number in sorted(gpus.items()):
+        devices = list(by_number.values())
+        if len(devices) > 1:
+            missing.append(f"GPUs {', '.join(by_number)} share the name {name} and count as one")
+        if any(values.get(_HEALTH) == 0 for values in devices):
+            missing.append(f"GPU {name} is unhealthy")
+        elif any(_BUSY not in values for values in devices):
+            missing.append(f"GPU {name} has no {_BUSY}")
         else:
-            power = values.get(_POWER) or values.get(_AVERAGE_POWER)
-            busy = min(values[_BUSY], BPS)
-            readings.append(Reading(serial, busy, values.get(_ENERGY), power, 0))
+            busy = min(sum(values[_BUSY] for values in devices) // len(devices), BPS)
+            power = _highest(devices, _POWER) or _highest(devices, _AVERAGE_POWER)
+            readings.append(Reading(name, busy, _highest(devices, _ENERGY), power, 0))
     if not readings:
         raise SourceUnavailable("; ".join(missing) or f"no GPU has {_BUSY}")
     return Readings(tuple(readings), tuple(missing))
+
+
+def _highest(devices: list[dict[str, int]], metric: str) -> int | None:
+    return max((values[metric] for values in devices if metric in values), default=None)

@@ -2,15 +2,18 @@
 
 - DCGM_FI_DEV_GPU_UTIL (utilisation in percent); if a GPU has none, DCGM_FI_PROF_GR_ENGINE_ACTIVE
   (0 to 1).
-- DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION (mJ since the driver was loaded); if missing,
+- DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION (mJ since the driver was loaded); if missing or 0,
   DCGM_FI_DEV_POWER_USAGE (W), which is integrated.
 - DCGM_FI_DEV_XID_ERRORS: the code of the last error, not a count. The exporter shows it until it is
   restarted, so restart the exporter after repairing a GPU.
 
-The label UUID identifies a GPU. In MIG mode, each instance of a GPU has its own lines with the
-label GPU_I_ID. DCGM does not measure DCGM_FI_DEV_GPU_UTIL of instances, but the exporter can show 0
-for it. Only DCGM_FI_PROF_GR_ENGINE_ACTIVE counts there: the mean of the instances, weighted by
-their compute slices.
+The label UUID identifies a GPU (uuid with --use-old-namespace). In MIG mode, each instance of a GPU
+has its own lines with the label GPU_I_ID. DCGM does not measure DCGM_FI_DEV_GPU_UTIL of instances,
+but the exporter can show 0 for it. Only DCGM_FI_PROF_GR_ENGINE_ACTIVE counts there: the mean of the
+instances, weighted by their compute slices.
+
+The exporter repeats a line for each pod or job that uses a GPU. With --kubernetes-virtual-gpus, a
+pod's DCGM_FI_DEV_GPU_UTIL is only its own part, and the GPU's is in the line without a pod.
 
 An invalid or impossible value is reported and ignored. All other values count.
 """
@@ -50,44 +53,44 @@ _UNITS = {
     _XID: Unit(Decimal(1), UINT16_MAX),
 }
 
+_POD_LABELS = ("pod", "pod_name")
 _SLICES = re.compile(r"(\d+)g\.")
 
 
 @dataclass(slots=True)
 class _Seen:
-    """The metrics of one GPU, in the units of a Reading.
+    """The lines of one GPU, by the metric's name."""
 
-    `instances`: for each MIG instance, its utilisation and its number of compute slices.
-    """
+    lines: defaultdict[str, list[Metric]] = field(default_factory=lambda: defaultdict(list))
 
-    values: dict[str, list[int]] = field(default_factory=dict)
-    instances: list[tuple[int, int]] = field(default_factory=list)
-    is_mig: bool = False
-
-    def add(self, metric: Metric) -> None:
-        name, labels, value = metric
-        if labels.get("GPU_I_ID"):
-            self.is_mig = True
-        if name == _ENGINE and labels.get("GPU_I_ID"):
-            slices = _SLICES.search(labels.get("GPU_I_PROFILE", ""))
-            self.instances.append((value, max(int(slices[1]), 1) if slices else 1))
-        else:
-            self.values.setdefault(name, []).append(value)
+    @property
+    def is_mig(self) -> bool:
+        return any(line.labels.get("GPU_I_ID") for lines in self.lines.values() for line in lines)
 
     def busy_bps(self) -> int | None:
-        if self.instances:
-            slices = sum(weight for _, weight in self.instances)
-            return min(sum(busy * weight for busy, weight in self.instances) // slices, BPS)
-        busy = None if self.is_mig else self.values.get(_BUSY)
-        busy = busy or self.values.get(_ENGINE)
-        return None if busy is None else min(sum(busy) // len(busy), BPS)
+        instances = {
+            number: (line.value, _slices(line))
+            for line in self.lines[_ENGINE]
+            if (number := line.labels.get("GPU_I_ID"))
+        }.values()
+        if instances:
+            slices = sum(weight for _, weight in instances)
+            return min(sum(busy * weight for busy, weight in instances) // slices, BPS)
+        lines = (not self.is_mig and self.lines[_BUSY]) or self.lines[_ENGINE]
+        own = [line for line in lines if not any(map(line.labels.get, _POD_LABELS))]
+        return min(max(line.value for line in own or lines), BPS) if lines else None
 
     def reading(self, uuid: str, busy_bps: int) -> Reading:
         # Energy and power are for the whole board; every instance repeats them.
-        energy = max(self.values.get(_ENERGY, ()), default=None)
-        power = max(self.values.get(_POWER, ()), default=None)
-        xid = reduce(graver_xid, self.values.get(_XID, ()), 0)
+        energy = max((line.value for line in self.lines[_ENERGY]), default=None)
+        power = max((line.value for line in self.lines[_POWER]), default=None)
+        xid = reduce(graver_xid, (line.value for line in self.lines[_XID]), 0)
         return Reading(uuid, busy_bps, energy, power, xid)
+
+
+def _slices(instance: Metric) -> int:
+    slices = _SLICES.search(instance.labels.get("GPU_I_PROFILE", ""))
+    return max(int(slices[1]), 1) if slices else 1
 
 
 def parse_dcgm(text: str) -> Readings:
@@ -95,8 +98,10 @@ def parse_dcgm(text: str) -> Readings:
     metrics, missing = metrics_in(text, _UNITS)
     gpus: defaultdict[str, _Seen] = defaultdict(_Seen)
     for metric in metrics:
-        if uuid := metric.labels.get("UUID"):
-            gpus[uuid].add(metric)
+        if uuid := metric.labels.get("UUID") or metric.labels.get("uuid"):
+            gpus[uuid].lines[metric.name].append(metric)
+    if metrics and not gpus:
+        missing.append("no line has the label UUID")
     readings = []
     for uuid, seen in sorted(gpus.items()):
         busy_bps = seen.busy_bps()

@@ -106,7 +106,9 @@ class _GpuState:
     def take_sample(self, uuid: str, now_ms: int, *, is_billable: bool) -> Sample:
         """The sample of all readings since the last one."""
         if self._is_integrated is None:
-            self._is_integrated = self._counter_mj is None
+            # Some devices have a counter that is always 0.
+            has_power = self._power is not None
+            self._is_integrated = self._counter_mj is None or (has_power and not self._counter_mj)
         energy_mj = (
             self._integrated_half_uj // 2_000 if self._is_integrated else self._counter_mj or 0
         )

@@ -41,11 +41,12 @@ REOPEN_SECONDS = 30.0
 class _GpuHistory:
     """What is remembered of a GPU, also while NVML is closed."""
 
-    __slots__ = ("energy_mj", "held_xid", "recent_xid")
+    __slots__ = ("energy_mj", "held_xid", "needs_power", "recent_xid")
 
     def __init__(self) -> None:
         self.energy_mj: int | None = None
         self.held_xid = 0
+        self.needs_power = False
         self.recent_xid = 0
 
     def record_xid(self, xid: int) -> None:
@@ -95,7 +96,9 @@ class _Gpu:
                 ) from None
             raise
         energy_mj = self._ask(nvml.nvmlDeviceGetTotalEnergyConsumption)
-        power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage) if energy_mj is None else None
+        # Once the power may be integrated, it is needed even if the counter starts to work.
+        state.needs_power |= not energy_mj
+        power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage) if state.needs_power else None
         state.record_energy(energy_mj)
         rows = self._ask(nvml.nvmlDeviceGetRemappedRows)
         xid = state.take_xid()

@@ -22,6 +22,7 @@ from typing import Any, Final
 import httpx
 
 from rackstream.audit.checks.charges import KeyChannel, KnownReceipt
+from rackstream.config_files import read_json
 from rackstream.domain.payments.published_batches import PublishedBatch
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
@@ -44,6 +45,8 @@ _TRIES: Final = 30
 _PAUSE_SECONDS: Final = 1.0
 
 _NOT_GIVEN: Final = "the batch of receipts behind the root was not given"
+
+_MAX_FILE_BYTES = 1_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +174,7 @@ class ReceiptSource:
 
 def _entries(path: Path) -> tuple[Sequence[Mapping[str, Any]], bool]:
     """The batches and receipts in a file, and whether it is the last page of a list of receipts."""
-    content = parse_json(path.read_bytes(), path.name)
+    content = read_json(path, _MAX_FILE_BYTES)
     is_last_page = False
     if isinstance(content, Mapping) and isinstance(content.get("receipts"), list):
         is_last_page = "next" in content and content["next"] is None

@@ -50,7 +50,7 @@ class Signer:
 
         try:
             key: Any = Account.decrypt(keystore, password)
-        except (ValueError, KeyError, TypeError, AttributeError) as error:
+        except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
             # eth_account does not validate the file's structure, so it can raise any of these.
             raise KeyRefused(f"the keystore cannot be opened: {error}") from None
         return cls(bytes(key))

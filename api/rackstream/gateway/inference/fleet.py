@@ -26,14 +26,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.config_files import OnMistake, check_keys, read_json, read_text, refuse
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import BPS, Price, Quote, SignedQuote
 from rackstream.domain.payments.tokenizer import count_tokens
-from rackstream.domain.signing.codec import gpu_id_of, parse_json, parse_uint
+from rackstream.domain.signing.codec import gpu_id_of, parse_uint
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import (
     ConfigurationError,
     InvalidInput,
+    Malformed,
     NotAuthorised,
     UnknownModel,
     UpstreamUnavailable,
@@ -49,6 +51,9 @@ OFFER_SECONDS: Final = 300.0
 """How long the price of an x402 offer holds: enough for a person to confirm a payment."""
 
 TOKENIZERS: Final[Mapping[str, CountTokens]] = {"rackstream-ngram": count_tokens}
+
+_FLEET_KEYS: Final = ("quotes", "upstreams", "statements")
+_UPSTREAM_KEYS: Final = ("clusterId", "url", "slots", "gpus", "models", "tokenizer", "apiKeyFile")
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,14 +196,18 @@ class Fleet:
         return [choice for _, choice in ranked]
 
 
-def load_fleet(path: Path, domain: Eip712Domain) -> Fleet:
+def load_fleet(path: Path, domain: Eip712Domain, on_mistake: OnMistake = refuse) -> Fleet:
     """Load the operator's fleet file and verify the signatures of its quotes.
 
     Raises:
         ConfigurationError: The file cannot be read or is invalid.
     """
     try:
-        content = parse_json(path.read_bytes(), "fleet")
+        content = _object(read_json(path, on_mistake=on_mistake), "fleet")
+        check_keys(content, _FLEET_KEYS, "the fleet file", on_mistake)
+        for number, entry in enumerate(_list(content, "upstreams"), 1):
+            fields = _object(entry, f"upstream {number}")
+            check_keys(fields, _UPSTREAM_KEYS, f"upstream {number}", on_mistake)
         quotes = [SignedQuote.from_json(entry) for entry in _list(content, "quotes")]
         for quote in quotes:
             quote.require_signed(domain)
@@ -208,10 +217,9 @@ def load_fleet(path: Path, domain: Eip712Domain) -> Fleet:
             for served in _served_models(entry, quotes)
         ]
         statements = _statements(content, quotes)
-    except OSError as error:
-        raise ConfigurationError(f"the fleet file cannot be read: {error}") from None
     except (InvalidInput, NotAuthorised) as error:
-        raise ConfigurationError(f"{path}: {error.message}") from None
+        where = "" if error.value == str(path) else f"{path}: "
+        raise ConfigurationError(where + error.message) from None
     if not served_models:
         raise ConfigurationError(f"{path}: no upstream serves a quoted model")
     return Fleet(served_models, statements)
@@ -247,7 +255,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     if slots == 0:
         raise InvalidInput("an upstream's slots must be at least 1")
     tokenizer = fields.get("tokenizer")
-    if tokenizer is not None and tokenizer not in TOKENIZERS:
+    if tokenizer is not None and str(tokenizer) not in TOKENIZERS:
         raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; known are {sorted(TOKENIZERS)}")
     server = Upstream(
         url.rstrip("/"), slots, _secret(fields.get("apiKeyFile")), _gpu_ids(fields.get("gpus", []))
@@ -255,7 +263,9 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
     found: list[ServedModel] = []
     for model, upstream_model in models.items():
         matching = [q for q in quotes if (q.quote.cluster_id, q.quote.model) == (cluster_id, model)]
-        if not matching or not isinstance(upstream_model, str):
+        if not isinstance(upstream_model, str):
+            raise Malformed(f"models.{model}", upstream_model, "the server's name of the model")
+        if not matching:
             raise InvalidInput(f"no quote of cluster {cluster_id} for {model!r}")
         quote = max(matching, key=lambda signed: signed.quote.valid_until)
         count = None if tokenizer is None else TOKENIZERS[tokenizer]
@@ -272,7 +282,12 @@ def _gpu_ids(uuids: object) -> frozenset[GpuId]:
 def _secret(path: object) -> dict[str, str]:
     if path is None:
         return {}
-    return {"authorization": f"Bearer {Path(str(path)).read_text(encoding='utf-8-sig').strip()}"}
+    if not isinstance(path, str):
+        raise Malformed("apiKeyFile", path, "the name of a file")
+    key = read_text(Path(path)).strip()
+    if not (key.isascii() and key.isprintable()):
+        raise Malformed("apiKeyFile", path, "a file with the key in one line of ASCII")
+    return {"authorization": f"Bearer {key}"}
 
 
 def _object(value: object, name: str) -> Mapping[str, Any]:
