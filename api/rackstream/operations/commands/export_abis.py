@@ -29,5 +29,6 @@ def cli(check: bool, release: str | None) -> None:
         )
     else:
         click.echo(f"wrote {contract_releases.save(recompiled(), release)}")
+        click.echo(f"wrote {contract_build.save_sources(contract_releases.newest_name())}")
     if not check:
         contract_build.SOURCES_DIGEST.write_text(f"{contract_build.sources_digest()}\n")

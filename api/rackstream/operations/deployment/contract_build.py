@@ -25,7 +25,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.chain import contract_releases
+from rackstream.chain import contract_releases, release_sources
 from rackstream.chain.contract_releases import Release
 from rackstream.domain.signing.codec import to_hex
 
@@ -217,3 +217,11 @@ def _replace(path: Path, text: str) -> None:
     replacement = path.with_suffix(".new")
     replacement.write_text(text)
     replacement.replace(path)
+
+
+def save_sources(release: str) -> Path:
+    """Write the compiler's input for the release that was just compiled; returns the file."""
+    compiler = json.loads(Path(".build/__local__.json").read_text())["compilers"][-1]
+    names = contract_releases.load(release).contracts
+    sources = release_sources.collect(Path(), names, compiler["version"], compiler["settings"])
+    return release_sources.save(sources, release)
