@@ -12,7 +12,9 @@ from ape import chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.batches import BatchingClient
+from rackstream.chain.platform import Platform
 from rackstream.clock import ManualClock
+from rackstream.features.platform.sources import read_creations
 from rackstream.web.app import create_app
 from rackstream.web.rest.documented import EXAMPLES
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
@@ -266,3 +268,13 @@ async def test_financing_examples__in_the_documentation__look_like_answers(
         answer = await server.get(path.format(clusterId=1, id=1))
 
         assert shape_of(EXAMPLES[path]) == shape_of(answer.json())
+
+
+async def test_read_creations__cluster_with_a_loan__has_its_vehicle_and_facility(borrowing):
+    deployment = borrowing.deployment()
+    client = BatchingClient(str(networks.active_provider.http_uri), chain_id=deployment.chain_id)
+
+    creations, _ = await read_creations(Platform(client, deployment))
+
+    await client.close()
+    assert {"Vehicle", "Facility"} <= {one.name for one in creations if one.arguments}
