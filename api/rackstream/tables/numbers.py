@@ -20,7 +20,7 @@ _NO_READING: Final = frozenset({
 _SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\u3000\udca0", " "))
 _WIDE: Final = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
 """The wide digits and signs of East Asian keyboards."""
-_PLAIN_CHARACTERS: Final = {**_SPACES, **_WIDE}
+_PLAIN_CHARACTERS: Final[dict[int, str | int]] = {**_SPACES, **_WIDE}
 
 _PLAIN: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,6})?")
 _COMMA: Final = re.compile(r"([+-]?\d+),(\d+(?:[eE][+-]?\d{1,6})?)")
