@@ -130,6 +130,8 @@ async def blocks(client: ChainClient, confirmations: int | None, prefix: str) ->
     the state of the newest confirmed block.
     """
     block_time, depth = await client.block_time(), await depth_of(client, confirmations)
+    if client.chain_id == LOCAL_CHAIN_ID:
+        return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
     confirmed = max((await client.block()).number - depth, 0)
     try:
         await client.call(_ANY_ACCOUNT, b"", block=confirmed)
@@ -139,8 +141,6 @@ async def blocks(client: ChainClient, confirmations: int | None, prefix: str) ->
             f"the node does not have the state of {depth} blocks ago ({refusal.reason}): use a node"
             f" that keeps more, or lower {prefix}CONFIRMATIONS",
         )
-    if client.chain_id == LOCAL_CHAIN_ID:
-        return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
     seconds = float(block_time.seconds)
     text = (
         f"one every {seconds:.3g} s ({'measured' if block_time.is_measured else 'assumed'}); a"
