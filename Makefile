@@ -19,7 +19,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: help
 help: ## Say what the commands are
 	@echo "Rackstream"; echo
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z]+:.*## / {printf "  make %-9s %s\n", $$1, $$2}' Makefile
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-9s %s\n", $$1, $$2}' Makefile
 	@echo; echo "Needs Python 3.11, 3.12 or 3.13 and make; the rest comes from PyPI and npm. PYTHON=… names an interpreter."
 
 $(RUNNABLE) $(READY): requirements.lock package-lock.json $(addprefix scripts/_toolchain/,environment.py packages.py toolchain.py solc.js)
@@ -56,11 +56,29 @@ audit: $(RUNNABLE) ## Check every report and dollar of `make up` (RPC_URL=, REPO
 		$(BIN)/python -m rackstream audit --reporter $(or $(REPORTER),http://127.0.0.1:8101) \
 		--gateway $(or $(GATEWAY),http://127.0.0.1:8201) $(ARGS)
 
+# Quick and slow tests differ by folder. The longest suites are first, so that the workers end together.
+QUICK := tests/smoke tests/unit
+SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibility tests/model tests/gas
+WORKERS ?= 3
+# The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
+PYTEST := PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
+
+# Runs pytest on the given folders and forge beside it. Forge's output follows pytest's.
+with_forge = log=$$(mktemp); forge test --summary >"$$log" 2>&1 & forge=$$!; \
+	trap 'kill $$forge 2>/dev/null; rm -f "$$log"' EXIT; trap 'exit 130' INT TERM; \
+	$(PYTEST) $(1); status=$$?; wait $$forge || status=1; cat "$$log"; exit $$status
+
 .PHONY: test
-test: $(READY) ## Run every test on a local chain (ARGS= for pytest); real processes by themselves
-	@$(BIN)/python -m pytest --numprocesses 3 --dist loadfile --no-loadscope-reorder $(if $(ARGS),,--ignore tests/e2e) $(ARGS)
-	@$(if $(ARGS),,$(BIN)/python -m pytest tests/e2e)
-	@forge test --summary
+test: $(READY) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
+	@$(if $(ARGS),$(PYTEST) $(ARGS),$(call with_forge,$(QUICK)))
+
+.PHONY: test-slow
+test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, models, gas
+	@$(PYTEST) $(SLOW)
+
+.PHONY: test-all
+test-all: $(READY) ## Run the quick and the slow tests
+	@$(call with_forge,$(SLOW) $(QUICK))
 
 .PHONY: check
 check: $(READY) ## Formatters, linters, types, slither, architecture rules

@@ -7,6 +7,7 @@ chain do not start one.
 
 from __future__ import annotations
 
+import gc
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator
@@ -16,6 +17,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.managers.accounts import TestAccountManager
+from httpx._transports import default as httpx_transport
 
 from rackstream.operations.deployment.contract_build import ensure_compiled
 from rackstream.operations.deployment.system import RoleHolders, System, deploy_system
@@ -23,6 +25,7 @@ from tests.support.isolation import restored_chain, start_clock
 from tests.support.lean_ape import make_lean
 from tests.support.oracle import let_name_reporters
 from tests.support.scenario import Scenario
+from tests.support.search import configure_search
 
 _past_states = tempfile.TemporaryDirectory(prefix="anvil-", ignore_cleanup_errors=True)
 
@@ -33,6 +36,14 @@ def pytest_configure() -> None:
     """
     ensure_compiled()
     make_lean(_past_states.name)
+    configure_search()
+    # httpx reads all root certificates for every client, which takes 40 ms. Tests make thousands.
+    httpx_transport.create_ssl_context = cache(httpx_transport.create_ssl_context)
+
+
+def pytest_collection_finish() -> None:
+    """Spare the garbage collector a million objects that stay."""
+    gc.freeze()
 
 
 def pytest_unconfigure() -> None:

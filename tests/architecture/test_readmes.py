@@ -25,8 +25,8 @@ _LINK = re.compile(r"\]\(([^)\s]+)\)")
 _PATH = re.compile(
     r"(?:[\w.-]+/)*[\w.-]+\.(?:py|sol|md|json|toml|ya?ml|csv|lock|in|js|t\.sol)\Z|(?:[\w.-]+/)+\Z"
 )
-_TARGET = re.compile(r"^([a-z]+):", re.MULTILINE)
-_MAKE = re.compile(r"\bmake ([a-z]+)\b")
+_TARGET = re.compile(r"^([a-z-]+):", re.MULTILINE)
+_MAKE = re.compile(r"\bmake ([a-z-]+)\b")
 _RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
 _RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z]+)\b")
 
@@ -267,6 +267,14 @@ def test_map__in_contributing__names_every_folder_and_no_other() -> None:
 
 def test_makefile__every_target__says_what_it_does() -> None:
     text = (ROOT / "Makefile").read_text()
-    phony = set(re.findall(r"^\.PHONY: ([a-z]+)$", text, re.MULTILINE))
-    described = set(re.findall(r"^([a-z]+):[^#\n]*## \S", text, re.MULTILINE))
+    phony = set(re.findall(r"^\.PHONY: ([a-z-]+)$", text, re.MULTILINE))
+    described = set(re.findall(r"^([a-z-]+):[^#\n]*## \S", text, re.MULTILINE))
     assert phony == described == set(_TARGET.findall(text))
+
+
+def test_makefile__every_folder_of_tests__is_run_by_one_target() -> None:
+    text = (ROOT / "Makefile").read_text()
+    lists = " ".join(re.findall(r"^(?:QUICK|SLOW) := (.*)$", text, re.MULTILINE))
+    modules = [path for path in files("tests", ".py") if path.name.startswith("test_")]
+    folders = {"/".join(short(path).split("/")[:2]) for path in modules}
+    assert sorted([*lists.split(), "tests/architecture"]) == sorted(folders)

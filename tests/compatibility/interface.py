@@ -246,7 +246,7 @@ def make() -> Iterator[str]:
     """The targets of the Makefile with the variables that they read."""
     text = (ROOT / "Makefile").read_text()
     own = set(re.findall(r"^([A-Z_]+) :?=", text, re.MULTILINE)) | {"CURDIR"}
-    for found in re.finditer(r"^([a-z]+):(.*)\n((?:\t.*\n)*)", text, re.MULTILINE):
+    for found in re.finditer(r"^([a-z-]+):(.*)\n((?:\t.*\n)*)", text, re.MULTILINE):
         target, described, recipe = found.groups()
         yield f"make: has {target}"
         named = re.findall(r"\b([A-Z_]+)=", described.partition("##")[2])

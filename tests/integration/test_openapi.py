@@ -20,6 +20,7 @@ from schemathesis.specs.openapi.checks import positive_data_acceptance
 
 from rackstream.localnet import dev_accounts
 from rackstream.store.embedded import EmbeddedPostgres
+from tests.support.openapi import schema_of
 from tests.support.reporting import FIRST_EPOCH, Stage, World, opened
 from tests.support.search import searched
 
@@ -46,7 +47,7 @@ async def test_every_operation__any_request__answered_as_documented(
     world: World, mode: GenerationMode
 ) -> None:
     url = world.reporters[0].url
-    schema = await asyncio.to_thread(schemathesis.openapi.from_url, f"{url}/openapi.json")
+    schema = await asyncio.to_thread(schema_of, url)
     found = list(schema.get_all_operations())
     operations = [one.ok() for one in found if isinstance(one, Ok)]
     assert len(operations) == len(found) >= 15

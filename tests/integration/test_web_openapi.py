@@ -27,6 +27,7 @@ from schemathesis.specs.openapi.checks import positive_data_acceptance
 
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.architecture.tree import ROOT
+from tests.support.openapi import schema_of
 from tests.support.scenario import Scenario
 from tests.support.search import searched
 from tests.support.web import WebServer, open_market, serving
@@ -63,7 +64,7 @@ def server(
 def test_every_operation__any_request__answered_as_documented(
     server: WebServer, mode: GenerationMode
 ) -> None:
-    schema = schemathesis.openapi.from_url(f"{server.url}/openapi.json")
+    schema = schema_of(server.url)
     found = list(schema.get_all_operations())
     operations = [one.ok() for one in found if isinstance(one, Ok)]
     assert len(operations) == len(found) >= 6

@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from rackstream.localnet.dev_accounts import Account
-from rackstream.localnet.processes import Program
+from tests.support.forked import ForkedProgram
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -20,7 +20,7 @@ class AgentProcess:
     def __init__(self, account: Account, environment: dict[str, str], folder: Path) -> None:
         self.account = account
         self._log = folder / f"{account.name}.log"
-        self._program = Program(
+        self._program = ForkedProgram(
             account.name,
             [sys.executable, "-m", "rackstream.agent"],
             environment | {"RACKSTREAM_AGENT_DATA_DIR": str(folder / account.name)},

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import httpx
 
-from rackstream.localnet.processes import Program, free_ports
+from rackstream.localnet.processes import free_ports
+from tests.support.forked import ForkedProgram
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -23,7 +24,7 @@ class NgramProcess:
         port = free_ports(1)[0]
         self.url = f"http://127.0.0.1:{port}"
         given = {f"RACKSTREAM_NGRAM_{name.upper()}": str(value) for name, value in settings.items()}
-        self._program = Program(
+        self._program = ForkedProgram(
             "ngram",
             [sys.executable, "-m", "rackstream.ngram"],
             {**os.environ, "RACKSTREAM_NGRAM_PORT": str(port), **given},

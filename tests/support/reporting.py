@@ -47,6 +47,7 @@ from rackstream.types import (
     EnergySource,
     Epoch,
 )
+from tests.support.forked import ForkedProgram
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -219,7 +220,7 @@ class ReporterProcess:
         return self._log.read_text(errors="replace") if self._log.exists() else ""
 
     def _of(self, module: str, **environment: str) -> Program:
-        return Program(
+        return ForkedProgram(
             self.account.name,
             [sys.executable, "-m", module],
             self.environment | environment,

@@ -1,6 +1,6 @@
-"""The number of hypothesis examples.
+"""What hypothesis tries: the same examples on every run and machine.
 
-`make test` tries the same few examples every time; HYPOTHESIS_PROFILE=deep tries many random ones.
+HYPOTHESIS_PROFILE=deep tries many random ones instead.
 """
 
 from __future__ import annotations
@@ -8,17 +8,19 @@ from __future__ import annotations
 import os
 
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
+from hypothesis.internal.constants_ast import Constants
 
 DEEP = os.environ.get("HYPOTHESIS_PROFILE") == "deep"
 DEEP_FACTOR = 10
 
 
-def searched(examples: int) -> settings:
-    """A decorator: `examples` deterministic examples, or DEEP_FACTOR times as many random ones in
-    the deep profile.
-    """
-    return settings(
-        max_examples=examples * (DEEP_FACTOR if DEEP else 1),
+def configure_search() -> None:
+    """Set the defaults of all searches. Call it before tests are imported."""
+    settings.register_profile(
+        "rackstream",
+        # Hypothesis has other defaults where the variable CI is set.
+        parent=settings.get_profile("default"),
         derandomize=not DEEP,
         database=None,
         deadline=None,
@@ -31,3 +33,13 @@ def searched(examples: int) -> settings:
             HealthCheck.filter_too_much,
         ],
     )
+    settings.load_profile("rackstream")
+    if not DEEP:
+        # Hypothesis also draws the literals of all local modules that are imported by then. These
+        # depend on which tests ran before in the process, and no setting turns that off.
+        providers._get_local_constants = Constants
+
+
+def searched(examples: int) -> settings:
+    """A decorator: `examples` examples, or DEEP_FACTOR times as many in the deep profile."""
+    return settings(max_examples=examples * (DEEP_FACTOR if DEEP else 1))

@@ -36,6 +36,7 @@ from rackstream.localnet.anvil import Anvil, rpc
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.processes import Program, service_environment
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
+from tests.support.forked import ForkedProgram
 from tests.support.ngram import NgramProcess
 from tests.support.reporting import CLUSTER, ROOT, Stage, standing_ports
 
@@ -132,7 +133,7 @@ class GatewayProcess:
         self._program = self._new()
 
     def _new(self) -> Program:
-        return Program(
+        return ForkedProgram(
             "gateway",
             [sys.executable, "-m", self._module],
             self.environment,

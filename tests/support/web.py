@@ -20,6 +20,7 @@ from rackstream.chain.views import IncomeKind
 from rackstream.localnet.processes import Program, free_ports
 from rackstream.operations.deployment.system import System, deploy_share
 from rackstream.types import Address
+from tests.support.forked import ForkedProgram
 from tests.support.oracle import Figures, ReporterGroup, end_of, reporter_keys
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch
 
@@ -165,7 +166,7 @@ def serving(deployment: Deployment, folder: Path, **settings: str) -> Iterator[W
         except httpx.TransportError:
             return False
 
-    program = Program(
+    program = ForkedProgram(
         "web",
         [sys.executable, "-m", "rackstream.web"],
         os.environ | environment | {f"RACKSTREAM_WEB_{key}": one for key, one in settings.items()},

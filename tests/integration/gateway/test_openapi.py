@@ -17,6 +17,7 @@ from schemathesis.specs.openapi.checks import (
     positive_data_acceptance,
 )
 
+from tests.support.openapi import schema_of
 from tests.support.search import searched
 from tests.support.selling import Shop
 
@@ -32,7 +33,7 @@ EXAMPLES = 15
 def test_every_operation__any_request__gets_documented_response(
     shop: Shop, mode: GenerationMode, is_paid: bool
 ) -> None:
-    schema = schemathesis.openapi.from_url(f"{shop.gateway.url}/openapi.json")
+    schema = schema_of(shop.gateway.url)
     found = list(schema.get_all_operations())
     operations = [one.ok() for one in found if isinstance(one, Ok)]
     assert len(operations) == len(found) == 19

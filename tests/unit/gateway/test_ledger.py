@@ -203,7 +203,7 @@ def test_use_voucher__out_of_order__each_counts_once_and_the_highest_is_the_prom
 
 
 @pytest.mark.property
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(
     st.integers(0, 500),
     st.lists(

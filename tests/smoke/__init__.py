@@ -1,0 +1,1 @@
+"""One run of the whole system, from GPU samples to claims."""

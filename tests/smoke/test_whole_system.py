@@ -1,0 +1,147 @@
+"""The demo on odd traces: real agents, reporters, gateway and contracts, and an exact count."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from fractions import Fraction
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility.interface import broken_by_demo
+from tests.e2e.conftest import Start
+from tests.smoke import odd_trace
+from tests.support import seconds
+
+IDLE_WATTS, MAX_WATTS = 100, 700
+PRICE_USD6 = 2_350_000
+
+
+def requests_file(path: Path, lengths: Sequence[tuple[int, int]]) -> Path:
+    """A trace of requests, ten seconds apart, the newest first, with more columns than needed."""
+    rows = [
+        f"{made},2023-11-16 18:{at // 6:02}:{at % 6 * 10:02}.1234567,x,{read}"
+        for at, (read, made) in enumerate(lengths)
+    ]
+    header = "GeneratedTokens,TIMESTAMP,note,ContextTokens"
+    path.write_text("\r\n".join([header, *reversed(rows), ""]), newline="")
+    return path
+
+
+def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_token(
+    start: Start, tmp_path: Path
+) -> None:
+    trace = odd_trace.write(tmp_path / "odd.csv")
+    lengths = [(1 + number * 97 % 3_000, 1 + number * 31 % 200) for number in range(40)]
+    lengths.insert(20, (32_768, 1))
+    requests = requests_file(tmp_path / "asked.csv", lengths)
+    demo = start("demo", ["--trace", str(trace), "--price", "2.35", "--requests", str(requests)])
+    assert demo.wait() == 0, demo.text()
+
+    said = json.loads((demo.folder / "summary.json").read_text())
+    hours = list(seconds.hours(odd_trace.containers(), IDLE_WATTS, MAX_WATTS))
+    assert [
+        seconds.Hour(
+            one["contractedGpuSeconds"],
+            one["availableGpuSeconds"],
+            one["busyGpuSeconds"],
+            one["energyWh"],
+        )
+        for one in said["epochs"]
+    ] == hours
+    assert said["succeeded"] is True
+    assert not said.keys() & {"market", "shareLoan"}
+    assert said["trace"]["name"] == "odd.csv"
+    assert said["trace"]["selfMade"] is False
+    assert said["trace"]["gpus"] == 5
+    assert said["trace"]["leftOut"] == ["seen once"]
+    assert said["trace"]["repeatedRows"] > 0
+    assert said["energy"] == {"wattHours": sum(h.energy_wh for h in hours), "source": "modelled"}
+    contracted = sum(hour.contracted for hour in hours)
+    assert said["availabilityBps"] == sum(h.available for h in hours) * 10_000 // contracted
+    assert said["meanUtilisationBps"] == sum(h.busy for h in hours) * 10_000 // contracted
+
+    # The one that is too long is left out; the others cost $30 and $60 for a million tokens.
+    served = [one for one in lengths if one[0] + one[1] <= 32_768]
+    sold = said["inference"]
+    assert sold["trace"] == {
+        "name": "asked.csv", "recorded": 41, "leftOut": 1, "rowsWithoutTokens": 0,
+    }  # fmt: skip
+    assert sold["selfMade"] is False
+    assert sold["requests"] == len(served) == 40
+    assert sold["tokens"] == {
+        "in": sum(read for read, _ in served),
+        "out": sum(made for _, made in served),
+    }
+    charges = [30 * read + 60 * made for read, made in served]
+    assert sold["billedUsd6"] == sum(charges)
+    assert sold["incomeUsd6"] + sold["royaltyUsd6"] == sum(charges)
+    assert sold["largestRequestUsd6"] == max(charges)
+    assert sold["feeUsd6"] == 0
+    # Every tenth is paid by x402: for the most that it could come to, the rest is given back.
+    by_voucher, by_x402 = sold["byVoucher"], sold["byX402"]
+    for one, served_so, billed in (
+        (by_voucher, 36, sum(charges) - sum(charges[9::10])),
+        (by_x402, 4, sum(charges[9::10])),
+    ):
+        assert one["requests"] == served_so
+        assert one["billedUsd6"] == one["takenUsd6"] == billed
+        assert one["repeats"] == one["cutOffUsd6"] == 0
+        assert one["gasPerRequest"] == -(-one["gas"] // served_so) > 0
+    assert by_x402["transferredUsd6"] >= by_x402["takenUsd6"]
+    # 3 % of each batch, rounded down.
+    batches = by_voucher["batches"] + by_x402["batches"]
+    assert 0 <= sum(charges) * 3 // 100 - sold["royaltyUsd6"] < batches
+    assert sum(one["requests"] for one in said["epochs"]) == 40
+    # One request's dollars are followed to whoever earned them, the parts are the whole.
+    way = sold["way"]
+    assert way["receipt"]["chargeUsd6"] == str(max(charges))
+    assert sum(Fraction(part["amountUsd6"]) for part in way["parts"]) == max(charges)
+
+    # All busy time is billed, and every unit of it is somewhere.
+    flow = said["waterfallUsd6"]
+    assert said["incomeUsd6"] == {
+        "leases": sum(h.busy for h in hours) * PRICE_USD6 // 3_600,
+        "inference": sold["incomeUsd6"],
+    }
+    assert flow["received"] == sum(said["incomeUsd6"].values())
+    parts = ("operatorEarned", "escrowed", "tranches", "reserve", "holders", "undistributed")
+    assert flow["received"] == sum(flow[part] for part in parts)
+    assert flow["holders"] > 0
+    earned = sum(holder["earnedUsd6"] for holder in said["holders"])
+    assert 0 <= flow["holders"] - earned < len(said["holders"])
+    assert all(h["earnedUsd6"] == h["claimedUsd6"] for h in said["holders"])
+    assert all(h["claimableUsd6"] == 0 for h in said["holders"])
+    # Five GPUs at $25,000. Two come late, so only the second hour's test passes.
+    steps = [one["text"] for one in said["financingSteps"]]
+    assert [one.split()[2] for one in steps if "acceptance test" in one] == ["fail", "pass"]
+    assert sum("is refused" in one and "excludes" in one for one in steps) == 1
+    assert said["offering"]["releasedUsd6"] == 112_500 * 10**6
+    assert said["offering"]["refundedUsd6"] == 5_625 * 10**6
+    assert said["loan"]["lentUsd6"] == 12_500 * 10**6
+    # An hour of 60 level payments at 9 %: $259 a month.
+    assert flow["tranches"] == said["loan"]["paidUsd6"] == pytest.approx(360_000, rel=0.2)
+    assert 0 <= flow["tranches"] - said["loan"]["claimedUsd6"] <= 2
+    assert len(said["equations"]) > 50
+    assert all(equation["holds"] for equation in said["equations"])
+    assert (demo.folder / "chart.png").read_bytes().startswith(b"\x89PNG\r\n")
+    # Of what customers paid, every unit is somebody's.
+    assert (
+        sum(said["paidUsd6"].values())
+        == sum(said["earnedUsd6"].values())
+        == flow["received"] + (sold["feeUsd6"] + sold["royaltyUsd6"])
+    )
+    assert "Conservation" in (demo.folder / "report.txt").read_text()
+    # Without a terminal its progress is lines; what it ends with is one screen.
+    progress, _, screen = demo.text().partition("Rackstream Cluster 1")
+    assert "replaying, hour by hour" in progress
+    assert len(progress.splitlines()) < 60
+    lines = screen.splitlines()
+    assert len(lines) <= 40
+    assert max(map(len, lines[:-4])) <= 80
+    assert f"All {len(said['equations'])} equations hold." in lines
+    assert "Containers left out for having a single sample: 1." in lines
+    assert "Requests left out for having over 32,768 tokens: 1." in lines
+    assert all(str(demo.folder / name) in screen for name in ("chart.png", "report.txt"))
+    assert broken_by_demo(demo.folder) == []

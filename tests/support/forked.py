@@ -1,0 +1,84 @@
+"""Starts services by forking a process that has imported their code.
+
+The imports take two seconds, and the tests start hundreds of services. Each is still a process of
+its own, with its own environment, log, signals and exit status. Only Linux forks.
+"""
+
+from __future__ import annotations
+
+import gc
+import multiprocessing
+import os
+import runpy
+import subprocess
+import sys
+import threading
+import warnings
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from rackstream.localnet.processes import Program
+
+_PRELOADED = [
+    *(f"rackstream.{name}.__main__" for name in ("oracle", "gateway", "agent", "ngram", "web")),
+    # The services import these when they need them.
+    *("alembic.command", "httpcore", "uvloop"),
+    __name__,
+]
+
+
+class ForkedProgram(Program):
+    """A program whose command is `python -m MODULE …`."""
+
+    def launch(self) -> None:
+        if sys.platform != "linux":
+            super().launch()
+            return
+        self.log.parent.mkdir(parents=True, exist_ok=True)
+        self.log.touch()
+        _python, _option, *arguments = self.command
+        self._process = _Child(arguments, dict(self.environment), self.log, self.directory)
+
+
+class _Child:
+    """The part of `subprocess.Popen` that programs and tests use."""
+
+    def __init__(self, *request: Any) -> None:
+        context = multiprocessing.get_context("forkserver")
+        context.set_forkserver_preload(_PRELOADED)
+        self._process = context.Process(target=_run, args=request, daemon=True)
+        self._process.start()
+        self.pid = self._process.pid
+        self.terminate, self.kill = self._process.terminate, self._process.kill
+
+    def poll(self) -> int | None:
+        return self._process.exitcode
+
+    def wait(self, timeout: float | None = None) -> int:
+        self._process.join(timeout)
+        if (status := self.poll()) is None:
+            raise subprocess.TimeoutExpired(str(self.pid), timeout or 0)
+        return status
+
+
+def _run(
+    arguments: Sequence[str], environment: Mapping[str, str], log: Path, directory: Path | None
+) -> None:
+    gc.freeze()
+    os.setsid()
+    threading.Thread(target=_end_with_tests, daemon=True).start()
+    with log.open("ab") as output:
+        os.dup2(output.fileno(), sys.stdout.fileno())
+        os.dup2(output.fileno(), sys.stderr.fileno())
+    os.chdir(directory or Path.cwd())
+    os.environ.clear()
+    os.environ.update(environment)
+    sys.argv = list(arguments)
+    warnings.filterwarnings("ignore", ".*found in sys.modules", RuntimeWarning)
+    runpy.run_module(arguments[0], run_name="__main__", alter_sys=True)
+
+
+def _end_with_tests() -> None:
+    multiprocessing.parent_process().join()
+    os._exit(1)

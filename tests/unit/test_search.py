@@ -1,0 +1,34 @@
+"""A search of `make test` does not depend on what the process imported before."""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.support.search import searched
+
+
+def tried():
+    found = []
+
+    @searched(300)
+    @given(st.integers())
+    def search(number):
+        found.append(number)
+
+    search()
+    return found
+
+
+def test_search__after_another_module_was_imported__tries_the_same(tmp_path, monkeypatch):
+    before = tried()
+    (tmp_path / "late_import.py").write_text(f"LIMITS = {list(range(777_000, 779_000))}\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    import_module("late_import")
+    try:
+        assert tried() == before
+    finally:
+        del sys.modules["late_import"]
