@@ -54,6 +54,7 @@ def test_demo__long_outages__refunds_lessees_and_investors(start: Start, tmp_pat
     assert said["market"]["refundedUsd6"] == PRICE_USD6
     assert said["incomeUsd6"]["leases"] == 3 * PRICE_USD6
     assert said["market"]["tradedUsd6"] == 3_375 * 10**6
+    assert broken_by_demo(demo.folder) == []
     loan = said["shareLoan"]
     assert loan["paidToLenderUsd6"] - loan["borrowedUsd6"] == loan["interestUsd6"] > 0
     # The borrower's figures include its loan wallet, and it has its shares again.

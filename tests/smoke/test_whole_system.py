@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility.interface import broken_by_demo
 from tests.e2e.conftest import Start
 from tests.smoke import odd_trace
 from tests.support import seconds
@@ -144,4 +143,3 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     assert "Containers left out for having a single sample: 1." in lines
     assert "Requests left out for having over 32,768 tokens: 1." in lines
     assert all(str(demo.folder / name) in screen for name in ("chart.png", "report.txt"))
-    assert broken_by_demo(demo.folder) == []

@@ -53,7 +53,7 @@ def demo_result(**changes: Any) -> Any:
                 by_voucher=by_voucher,
                 by_x402=by_x402,
                 income=income,
-                plan=SimpleNamespace(left_out=3, rows_without_tokens=2),
+                plan=SimpleNamespace(left_out=3, rows_without_tokens=2, doubts=()),
             ),
             waterfall=SimpleNamespace(**parts, holders_assigned=received - sum(parts.values())),
         ),

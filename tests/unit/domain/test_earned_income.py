@@ -5,7 +5,7 @@ from __future__ import annotations
 from fractions import Fraction
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
@@ -25,6 +25,7 @@ STEPS = st.lists(
 
 
 @pytest.mark.property
+@example([(0, "fund", 1), (0, "transfer", 1), (1, "burn all", 1)])
 @given(STEPS)
 def test_earned_income__any_history__is_the_models_to_a_billionth(
     steps: list[tuple[int, str, int]],
@@ -35,10 +36,14 @@ def test_earned_income__any_history__is_the_models_to_a_billionth(
     def move(holder: str, units: int) -> None:
         incomes[holder].change(index.at(now), units)
 
+    def change_supply(holder: str, units: int) -> None:
+        # The holder first, as in the contract: the carried remainder belongs to those who stay.
+        move(holder, units)
+        index.change_supply(now, units)
+
     def issue(holder: str, units: int) -> None:
         model.issue(holder, units)
-        index.change_supply(now, units)
-        move(holder, units)
+        change_supply(holder, units)
 
     issue("ann", 400 * SHARE)
     for seconds, what, amount in steps:
@@ -58,8 +63,7 @@ def test_earned_income__any_history__is_the_models_to_a_billionth(
             for holder in incomes:
                 units = model.balances[holder]
                 model.burn(holder, units)
-                index.change_supply(now, -units)
-                move(holder, -units)
+                change_supply(holder, -units)
     for holder, income in incomes.items():
         exact = model.income(holder)
         computed = Fraction(income.until(index.at(now)), 2**INDEX_BITS)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from rackstream.errors import Malformed
+from rackstream.features.trades.messages import share_count
 from rackstream.formatting import dollars, percent, price, shares
-from rackstream.market.trade_wording import share_count
 from rackstream.web.fields import parse_dollars, parse_rate, parse_shares, parse_whole
 
 

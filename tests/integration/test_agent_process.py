@@ -28,7 +28,7 @@ from rackstream.recordings.replay import PowerModel, Replay
 from rackstream.recordings.synthetic import self_made_rows
 from rackstream.types import EnergySource
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[2]
 KEY = "0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"
 ORACLE = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
 DOMAIN = agent_domain(31337, parse_address(ORACLE, "oracle"))
