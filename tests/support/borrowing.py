@@ -89,7 +89,9 @@ class BorrowingRaise:
         address = Address(str(self.raised.offering.address))
         start = known.contracts["Waterfall"].block
         record = ContractRecord(address, start, "", {}, "", "")
-        return replace(known, contracts={**known.contracts, "Offering": record})
+        identity = replace(record, address=Address(str(self.scenario.system.identity.address)))
+        added = {"Offering": record, "IdentityRegistry": identity}
+        return replace(known, contracts={**known.contracts, **added})
 
 
 def offer_and_borrow(

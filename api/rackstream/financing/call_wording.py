@@ -22,6 +22,9 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address
 _POWERS: Final = {65: "operator", 67: "transfer agent"}
 """The powers over a cluster that its issuer grants, as in `contracts/access/Powers.sol`."""
 
+BLOCKING_MAX_HOLDING: Final = 1
+"""With this `maxHolding` nobody can receive a loan's vault shares, so nobody can deposit."""
+
 _PROCEEDS: Final = ("the sale", "the insurance money", "the proceeds")
 
 
@@ -42,9 +45,25 @@ def describe_call(
     `target` is one of them, its rank is a detail.
     """
     found = _describe(data)
+    if debts and (title := _loan_limits_title(data, list(debts))) is not None:
+        return replace(found, title=title)
     if not debts or target not in debts:
         return found
     return replace(found, details=(("Rank", _rank(target, debts)), *found.details))
+
+
+def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
+    """None unless the call changes the holding limits of one of these loans."""
+    try:
+        found = contract_abi("IdentityRegistry").functions["scheduleLimits"].decode_arguments(data)
+    except UndecodableAnswer:
+        return None
+    if found is None or found[0] not in loans:
+        return None
+    rank, (_, max_holding, *_) = loans.index(found[0]) + 1, found[1]
+    if max_holding == BLOCKING_MAX_HOLDING:
+        return f"Block deposits to loan {rank}, and transfers of its vault shares"
+    return f"Change who may lend to loan {rank} and hold its vault shares"
 
 
 def _rank(facility: str, debts: Mapping[Address, int]) -> str:

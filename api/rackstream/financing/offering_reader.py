@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry, IdentityRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import Vehicle, first_block, offering_in
 from rackstream.chain.finance_views import (
@@ -16,6 +17,9 @@ from rackstream.chain.finance_views import (
     Subscription,
 )
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.views import Block
+from rackstream.errors import Unavailable
+from rackstream.financing.lock_up import describe_lock_up
 from rackstream.types import Address, ClusterId
 
 
@@ -48,6 +52,7 @@ class OfferingReader:
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
         self._client = client
+        self._deployment = deployment
         self.contract = offering_in(client, deployment)
         self._events: FollowedEvents | None = None
         if self.contract is not None:
@@ -84,6 +89,31 @@ class OfferingReader:
         return OfferingReading(
             cluster_id, state, terms, totals, releasable, hardware, test_ends_with
         )
+
+    async def lock_up(self, cluster_id: ClusterId, block: Block) -> list[str]:
+        """The lock-ups of an offered cluster's shares, one a line."""
+        if self.contract is None or self._events is None:
+            return []
+        client, address_of, at = self._client, self._deployment.address_of, block.number
+        vehicle = Vehicle(client, (await self.contract.totals_of(cluster_id, block=at)).vehicle)
+        # The charter is only in an event, which the Vehicle emits when it offers the shares.
+        charters = [
+            event.fields["charter"]
+            for offer in await self._events.until(at)
+            if offer.name == "SharesOffered" and offer.fields["clusterId"] == cluster_id
+            for event in await vehicle.events(
+                ["VehicleConstituted"],
+                from_block=offer.log.block_number,
+                to_block=offer.log.block_number,
+            )
+        ]
+        if not charters:
+            raise Unavailable(f"the node has no event with the charter of cluster {cluster_id}")
+        registry = ClusterRegistry(client, address_of("ClusterRegistry"))
+        share = (await registry.cluster(cluster_id, block=at)).share
+        identities = IdentityRegistry(client, address_of("IdentityRegistry"))
+        limits = await identities.read("limitsOf", share, block=at)
+        return describe_lock_up(charters[0], limits, block.time)
 
     async def subscription(
         self, cluster_id: ClusterId, investor: Address, block: int

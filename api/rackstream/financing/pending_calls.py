@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.chain.abi import contract_abi
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import Vehicle, first_block
 from rackstream.chain.finance_views import Consent, Office
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.concurrency import map_concurrently
-from rackstream.errors import ContractReverted
+from rackstream.errors import ContractReverted, UndecodableAnswer
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
@@ -36,6 +37,28 @@ class PendingCall:
     consents: Mapping[Office, Consent]
     waits_for: tuple[Office, ...]
     ready_at: int | None
+
+
+def new_payee_of(data: bytes) -> Address | None:
+    """The payee that calldata of `Offering.changePayee` names; None for any other calldata."""
+    try:
+        arguments = contract_abi("Offering").functions["changePayee"].decode_arguments(data)
+    except UndecodableAnswer:
+        return None
+    return None if arguments is None else Address(arguments[1])
+
+
+def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
+    """The account that is about to replace an offering's payee, if there is one.
+
+    A change counts once only its notice remains, or sponsor and trustee have both agreed.
+    """
+    for call in calls:
+        agreed = {office for office, consent in call.consents.items() if consent.agreed}
+        is_agreed = call.ready_at is not None or {Office.SPONSOR, Office.TRUSTEE} <= agreed
+        if is_agreed and (payee := new_payee_of(call.data)) is not None:
+            return payee
+    return None
 
 
 class PendingCallReader:

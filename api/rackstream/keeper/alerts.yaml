@@ -40,6 +40,12 @@ groups:
         annotations:
           summary: A cluster's offices have agreed to a call that anybody can make after its notice
           runbook: api/rackstream/keeper/README.md#rackstreamnoticerunning
+      - alert: RackstreamPayeeChangePending
+        expr: max by (cluster) (rackstream_keeper_payee_change_pending) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: A cluster's supplier is being replaced, and can still be paid
+          runbook: api/rackstream/keeper/README.md#rackstreampayeechangepending
       - alert: RackstreamLeaseNotSettled
         expr: max by (cluster) (rackstream_keeper_lease_unsettled_hours) > 8 * 24
         labels: {severity: ticket}

@@ -7,6 +7,10 @@
 | pay for the hardware | the contract would pay enough |
 | refund investors | the contract would pay enough to one of them |
 | book loan payments | the waterfall has assigned enough to a loan since the last time |
+| apply a loan's holding rules | lending is open, and their notice has ended |
+
+While a change of the payee is pending, the hardware is neither tested nor paid for: the contracts
+would pay the old payee.
 
 Nobody can ask on chain to have loan payments claimed, so lenders claim themselves.
 """
@@ -20,7 +24,7 @@ from typing import Final
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry
+from rackstream.chain.contracts import ClusterRegistry, IdentityRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.finance_contracts import Facility, Offering, Vehicle
 from rackstream.chain.finance_views import OfferingState, OfferingTotals
@@ -30,6 +34,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ChainError, ContractReverted
 from rackstream.financing.offering_reader import OfferingReader
+from rackstream.financing.pending_calls import PendingCallReader, pending_payee
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.service.transactions.sender import Call
 from rackstream.types import Address, ClusterId, Epoch
@@ -67,6 +72,8 @@ class FinanceCallFinder:
         self._client = client
         self._reader = OfferingReader(client, deployment)
         self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._deployment = deployment
+        self._pending = PendingCallReader(deployment)
         self._account = account
         self._least_usd6 = least_usd6
         self._waiting: dict[ClusterId, list[Address]] = {}
@@ -143,6 +150,12 @@ class FinanceCallFinder:
             for call in await self._allotments(offering, cluster_id, now):
                 yield call
         totals = await offering.totals_of(cluster_id)
+        vehicle = Vehicle(self._client, totals.vehicle)
+        loans = [Facility(self._client, one) for one in await vehicle.facilities()]
+        for loan in loans:
+            async for call in self._loan_calls(loan, now):
+                yield call
+        payments = []
         if await offering.releasable_usd6(cluster_id) >= self._least_usd6:
             payee = (await offering.terms_of(cluster_id)).payee
             # The same amount can be due again after the payee has returned it.
@@ -150,9 +163,7 @@ class FinanceCallFinder:
             purpose = f"pay-hardware/{cluster_id}/{payee}/{totals.released_usd6}/{day}"
             call = Call(purpose, offering.address, offering.encode_release(cluster_id))
             if await self._would_return(call) is not None:
-                yield call
-        vehicle = Vehicle(self._client, totals.vehicle)
-        loans = [Facility(self._client, one) for one in await vehicle.facilities()]
+                payments.append(call)
         if await self._is_test_wanted(state, totals, vehicle, loans, now):
             last = Epoch(await vehicle.test_ends_with())
             call = Call(
@@ -161,12 +172,26 @@ class FinanceCallFinder:
             passed = await self._would_return(call)
             # A failed test starts again. One that has just ended may still pass some hours later.
             if passed or (passed == 0 and now >= epoch_end(last) + SECONDS_A_DAY):
+                payments.append(call)
+        if payments and not await self._is_payee_changing(vehicle):
+            for call in payments:
                 yield call
-        for loan in loans:
-            booking = Call("", loan.address, loan.encode_book())
-            if (await self._would_return(booking) or 0) >= self._least_usd6:
-                booked = (await loan.loan()).booked_usd6
-                yield Call(f"book/{loan.address}/{booked}", booking.to, booking.data)
+
+    async def _is_payee_changing(self, vehicle: Vehicle) -> bool:
+        block = await self._client.block()
+        return pending_payee(await self._pending.read(vehicle, block.number)) is not None
+
+    async def _loan_calls(self, loan: Facility, now: int) -> AsyncIterator[Call]:
+        state = await loan.loan()
+        if now < state.starts_at:
+            purpose = f"apply-rules/{loan.address}/{now // SECONDS_A_DAY}"
+            rules = IdentityRegistry(self._client, self._deployment.address_of("IdentityRegistry"))
+            call = Call(purpose, rules.address, rules.encode("applyRules", loan.address))
+            if await self._would_return(call) is not None:
+                yield call
+        booking = Call(f"book/{loan.address}/{state.booked_usd6}", loan.address, loan.encode_book())
+        if (await self._would_return(booking) or 0) >= self._least_usd6:
+            yield booking
 
     async def _allotments(self, offering: Offering, cluster_id: ClusterId, now: int) -> list[Call]:
         """The holding rules may refuse an investor today and admit them tomorrow."""

@@ -16,7 +16,7 @@ from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.errors import ChainError
 from rackstream.financing.call_wording import describe_call
 from rackstream.financing.loan_reader import LoanReader, LoansReading
-from rackstream.financing.pending_calls import PendingCallReader
+from rackstream.financing.pending_calls import PendingCallReader, pending_payee
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.keeper.metrics import Metrics
 from rackstream.types import BPS, ClusterId
@@ -60,35 +60,48 @@ class FinanceWatch:
             return
         found: list[str] = []
         notices: dict[tuple[int, str], int] = {}
+        payee_changes: list[int] = []
         for number in range(1, await self._registry.cluster_count(block=block.number) + 1):
             cluster_id = ClusterId(number)
             status = (await self._registry.cluster(cluster_id, block=block.number)).status
             if status in (ClusterStatus.PROPOSED, ClusterStatus.RETIRED):
                 continue
             try:
-                found += await self._of_cluster(cluster_id, block, notices)
+                found += await self._of_cluster(cluster_id, block, notices, payee_changes)
             except ChainError as error:
                 _log.warning("loans not read", cluster=cluster_id, reason=error.message)
         self._metrics.notices(notices)
+        self._metrics.payee_changes(payee_changes)
         for warning in found:
             if warning not in self.warnings:
                 _log.warning("look at this", warning=warning)
         self.warnings, self._looked_at = tuple(found), block.time
 
     async def _of_cluster(
-        self, cluster_id: ClusterId, block: Block, notices: dict[tuple[int, str], int]
+        self,
+        cluster_id: ClusterId,
+        block: Block,
+        notices: dict[tuple[int, str], int],
+        payee_changes: list[int],
     ) -> list[str]:
-        """A cluster's warnings; adds the ends of its running notices."""
+        """A cluster's warnings; adds its running notices, and the cluster if its payee changes."""
         reading = await self._loans.read(cluster_id, block)
         if reading is None:
             return []
         found = self._of_loans(reading)
         vehicle = Vehicle(self._client, reading.vehicle)
-        for call in await self._calls.read(vehicle, block.number):
+        calls = await self._calls.read(vehicle, block.number)
+        for call in calls:
             if call.ready_at is not None and call.ready_at > block.time:
                 notices[cluster_id, call.id.hex()[:16]] = call.ready_at
                 title, until = describe_call(call.data).title, utc(call.ready_at)
                 found.append(f"cluster {cluster_id}: notice until {until}: {title}")
+        if (payee := pending_payee(calls)) is not None:
+            payee_changes.append(cluster_id)
+            found.append(
+                f"cluster {cluster_id}: its payee is being replaced by {payee}. Until then the"
+                " keeper neither tests the hardware nor pays for it, but anybody else can"
+            )
         return found
 
     def _of_loans(self, reading: LoansReading) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Summary, generate_latest
@@ -55,6 +55,12 @@ class Metrics:
             "rackstream_keeper_notice_ends_at_seconds",
             "Unix second from which anybody can make a call that a cluster's offices agreed to.",
             ["cluster", "call"],
+            registry=registry,
+        )
+        self._payee_changes = Gauge(
+            "rackstream_keeper_payee_change_pending",
+            "1 while the payee of a cluster's offering is being replaced.",
+            ["cluster"],
             registry=registry,
         )
         self._unsettled = Gauge(
@@ -131,6 +137,12 @@ class Metrics:
         self._notices.clear()
         for (cluster_id, call), ends_at in ends.items():
             self._notices.labels(str(cluster_id), call).set(ends_at)
+
+    def payee_changes(self, clusters: Iterable[int]) -> None:
+        """The clusters whose payee is being replaced."""
+        self._payee_changes.clear()
+        for cluster_id in clusters:
+            self._payee_changes.labels(str(cluster_id)).set(1)
 
     def unsettled(self, cluster_id: int, hours: int) -> None:
         """How long a cluster's leases have waited for a settlement."""

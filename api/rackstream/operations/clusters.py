@@ -15,10 +15,11 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from rackstream.chain.views import ClusterStatus
-from rackstream.errors import UnknownCluster
+from rackstream.errors import ContractReverted, UnknownCluster
 from rackstream.formatting import shares
 from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.deployment.artifacts import SHARE
+from rackstream.operations.deployment.network import simulate
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import DeploymentError, System, deploy_share
 from rackstream.operations.events import newest_first
@@ -77,12 +78,7 @@ def register_cluster(
     """
     done = []
     cluster_id = find_cluster(record, system, cluster, issuer)
-    expected_id = cluster_id or int(system.registry.clusterCount()) + 1
-    if cluster.gpus is not None and cluster.gpus.cluster_id != expected_id:
-        raise DeploymentError(
-            f"the GPU manifest is for cluster {cluster.gpus.cluster_id}, but this cluster's id is"
-            f" {expected_id}: correct clusterId in the manifest"
-        )
+    _require_manifest_for(cluster, cluster_id or int(system.registry.clusterCount()) + 1)
     if cluster_id is None:
         system.registry.registerCluster(
             issuer, cluster.authorised_shares, dict(cluster.spec), sender=registrar
@@ -112,6 +108,31 @@ def register_cluster(
         done.append("funding opened")
     address = str(system.registry.cluster(cluster_id).share)
     return Registration(cluster_id, address, tuple(done))
+
+
+def require_registrable(system: System, cluster: ClusterFile, registrar: str) -> None:
+    """Check that this account could register the file as a new cluster. Sends nothing.
+
+    Raises DeploymentError, or ContractReverted with the value that the registry refuses.
+    """
+    _require_manifest_for(cluster, int(system.registry.clusterCount()) + 1)
+    arguments = (registrar, cluster.authorised_shares, dict(cluster.spec))
+    try:
+        simulate(system.registry, "registerCluster", arguments, registrar)
+    except ContractReverted as refusal:
+        if refusal.name != "AccessManagedUnauthorized":
+            raise
+        raise DeploymentError(
+            f"{registrar} is not the registrar: name the registrar with --account", value=registrar
+        ) from refusal
+
+
+def _require_manifest_for(cluster: ClusterFile, cluster_id: int) -> None:
+    if cluster.gpus is not None and cluster.gpus.cluster_id != cluster_id:
+        raise DeploymentError(
+            f"the GPU manifest is for cluster {cluster.gpus.cluster_id}, but this cluster's id is"
+            f" {cluster_id}: correct clusterId in the manifest"
+        )
 
 
 def find_cluster(record: Record, system: System, cluster: ClusterFile, issuer: str) -> int | None:

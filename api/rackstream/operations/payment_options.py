@@ -68,6 +68,6 @@ def require_nothing_pending(payer: str) -> None:
     )
     if sent > mined:
         raise click.ClickException(
-            f"nothing sent: a transaction of {payer} is not mined yet, and could be this"
-            " payment. Try again when it is mined"
+            f"nothing sent: a transaction of {payer} is not mined yet, and could do the"
+            " same. Try again when it is mined"
         )

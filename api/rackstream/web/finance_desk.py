@@ -83,6 +83,7 @@ class FinanceDesk:
         self._read_offerings = SharedByKey(self._read_offering, _KEPT)
         self._read_loans = SharedByKey(self._read_cluster_loans, _KEPT)
         self._read_calls = SharedByKey(self._read_pending, _KEPT)
+        self._lock_ups = SharedByKey(self._read_lock_up, _KEPT)
         self._accounts = SharedByKey(self._read_account, _KEPT)
 
     async def offered(self, reading: BlockReader) -> list[ClusterId]:
@@ -102,6 +103,10 @@ class FinanceDesk:
         )
         return [one for one in found if one is not None]
 
+    async def lock_up(self, reading: BlockReader, cluster_id: int) -> list[str]:
+        """The lock-ups of an offered cluster's shares, one a line. Raises UnknownCluster."""
+        return await self._lock_ups.get(_ClusterAt(reading.block, reading.known(cluster_id)))
+
     async def loans(self, reading: BlockReader, cluster_id: int) -> LoansReading | None:
         """A cluster's loans; None if it has no Vehicle. Raises UnknownCluster."""
         return await self._read_loans.get(_ClusterAt(reading.block, reading.known(cluster_id)))
@@ -117,6 +122,9 @@ class FinanceDesk:
     async def _read_offering(self, key: _ClusterAt) -> OfferingReading | None:
         # One broken Vehicle must not take the list of offerings with it.
         return await _readable(self._offerings.read(key.cluster_id, key.block.number), key)
+
+    async def _read_lock_up(self, key: _ClusterAt) -> list[str]:
+        return await self._offerings.lock_up(key.cluster_id, key.block)
 
     async def _read_cluster_loans(self, key: _ClusterAt) -> LoansReading | None:
         return await _readable(self._loans.read(key.cluster_id, key.block), key)

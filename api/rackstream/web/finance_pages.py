@@ -117,7 +117,10 @@ async def get_offering(request: Request, cluster_id: str, since: str = "0") -> R
         raise HTTPException(404)
     cluster = await _cluster(reading, number)
     offering = OfferingPage(found, cluster, reading.block.time)
-    return site.page("offering.html", reading=reading, cluster=cluster, offering=offering)
+    lock_up = await site.finance.lock_up(reading, number) if offering.is_open else []
+    return site.page(
+        "offering.html", reading=reading, cluster=cluster, offering=offering, lock_up=lock_up
+    )
 
 
 @_get("/cluster/{cluster_id}/loans")

@@ -23,6 +23,7 @@ def exported() -> set[str]:
     metrics.loan(1, "0x", 5)
     metrics.coverage(1, 2.5, 1.25)
     metrics.notices({(1, "0x"): 5})
+    metrics.payee_changes([1])
     metrics.called_loans({(1, "0x"): 5})
     return set(re.findall(r"^(rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
 

@@ -214,3 +214,49 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
     text = metrics.text().decode()
     assert 'rackstream_keeper_debt_service_coverage{cluster="1"} 0.0' in text
     assert "rackstream_keeper_notice_ends_at_seconds{call=" in text
+
+
+async def test_due__payee_change_pending__neither_accepts_nor_pays_and_alerts(
+    chores, borrowing, group, holder, customer
+):
+    raised, metrics = borrowing.raised, Metrics()
+    watch = FinanceWatch(
+        chores.client, borrowing.deployment(), metrics=metrics, least_coverage_bps=12_500
+    )
+    borrowing.sell([holder], [HARD_CAP])
+    raised.measure(group)
+    change = raised.offering.changePayee.encode_input(raised.cluster_id, customer)
+    borrowing.consent(raised.offering, change, raised.sponsor)
+    assert len(await chores.due()) == 2
+
+    borrowing.consent(raised.offering, change, borrowing.scenario.trustee)
+    assert await chores.due() == []
+    travel_to(int(chain.pending_timestamp) + 15 * DAY)
+    assert await chores.due() == []
+    await watch.look()
+    assert f"its payee is being replaced by {customer.address}" in watch.warnings[-1]
+    assert 'rackstream_keeper_payee_change_pending{cluster="1"} 1.0' in metrics.text().decode()
+
+    raised.vehicle.act(raised.offering, change, sender=holder)
+    assert await chores.do() == ["pay-hardware", "accept"]
+    coin = borrowing.scenario.system.stablecoin
+    assert (coin.balanceOf(raised.supplier), coin.balanceOf(customer)) == (0, HARD_CAP * PRICE // 2)
+
+
+async def test_due__notice_of_a_blocked_loan_has_ended__applies_the_block(
+    chores, borrowing, group, holder
+):
+    identity, loan = borrowing.scenario.system.identity, borrowing.facility
+    borrowing.sell([holder], [HARD_CAP])
+    borrowing.accept(group)
+    borrowing.lend(PRINCIPAL // 10)
+    block = identity.scheduleLimits.encode_input(loan, (0, 1, 0, [0, 0, 0], False))
+    borrowing.consent(identity, block)
+    borrowing.consent(identity, block, borrowing.lender)
+    borrowing.raised.vehicle.act(identity, block, sender=holder)
+    assert "apply-rules" not in await chores.do()
+
+    travel_to(int(chain.pending_timestamp) + 7 * DAY + 1)
+
+    assert "apply-rules" in await chores.do()
+    assert identity.limitsOf(loan).maxHolding == 1

@@ -54,6 +54,12 @@ from rackstream.operations.command_line import (
 )
 @click.option("--payee", type=Wallet(), required=True, help="Who gets the money: the supplier.")
 @click.option("--agent", type=Wallet(), required=True, help="Who acts for the lenders.")
+@click.option(
+    "--before-acceptance",
+    is_flag=True,
+    help="Borrow although not all GPUs are accepted. The payee can then draw the loan even if it is"
+    " replaced as supplier.",
+)
 @yes_option
 def cli(
     account: str | None,
@@ -69,6 +75,7 @@ def cli(
     agent: str,
     yes: bool,
     deployments: Path | None,
+    before_acceptance: bool = False,
 ) -> None:
     """Propose the terms of a loan and agree to them.
 
@@ -86,6 +93,8 @@ def cli(
     record = open_record(deployments)
     vehicle = vehicle_of(record, cluster_id)
     call = borrowing.opening(facility_of(vehicle, rank), loan)
+    if not before_acceptance:
+        borrowing.require_accepted(vehicle)
     click.echo("\n".join(call.describe(record, vehicle)))
     confirm("Agree to this?", yes)
     click.echo(consents.say(record, vehicle, call, office))

@@ -32,6 +32,12 @@ from rackstream.operations.command_line import (
 @click.option(
     "--dismiss-transfer-agent", type=Wallet(), help="Propose to dismiss a transfer agent."
 )
+@click.option(
+    "--unblock-loan",
+    type=click.IntRange(1, 4),
+    metavar="RANK",
+    help="Propose to lift the block that --payee put on a loan.",
+)
 @click.option("--object", "objects", is_flag=True, help="Object instead of agreeing.")
 @yes_option
 def cli(
@@ -48,14 +54,17 @@ def cli(
     objects: bool,
     yes: bool,
     deployments: Path | None,
+    unblock_loan: int | None = None,
 ) -> None:
     """Agree or object to what needs consent. Without an option: list what waits for whom.
 
-    `borrow` and `wind_up` propose loans and sales.
+    `borrow` and `wind_up` propose loans and sales. Agreeing to a new payee also agrees to block
+    deposits to open loans, which would still pay the old one.
     """
     from rackstream.chain import roles
     from rackstream.operations.deployment.financing_contracts import offering_of, vehicle_of
     from rackstream.operations.lending import consents
+    from rackstream.operations.lending.loans import facility_of
 
     offices = (
         (consents.appointment, roles.OPERATOR, operator),
@@ -63,7 +72,14 @@ def cli(
         (consents.dismissal, roles.OPERATOR, dismiss_operator),
         (consents.dismissal, roles.TRANSFER_AGENT, dismiss_transfer_agent),
     )
-    named = (call_id, sponsor, payee, deliver_by, *(account for _, _, account in offices))
+    named = (
+        call_id,
+        sponsor,
+        payee,
+        deliver_by,
+        unblock_loan,
+        *(account for _, _, account in offices),
+    )
     chosen = sum(value is not None for value in named)
     if chosen > 1:
         raise click.UsageError("choose one call: --call or one proposal")
@@ -85,6 +101,8 @@ def cli(
         call = consents.new_payee(offering_of(record), cluster_id, payee)
     elif deliver_by is not None:
         call = consents.later_delivery(offering_of(record), cluster_id, deliver_by)
+    elif unblock_loan is not None:
+        call = consents.loan_unblock(system, facility_of(vehicle, unblock_loan))
     else:
         call = next(
             propose(system, power, cluster_id, account)
@@ -92,6 +110,11 @@ def cli(
             if account is not None
         )
     office = signer(account)
-    click.echo("\n".join(call.describe(record, vehicle)))
+    blocks = [] if objects else consents.loan_blocks(system, vehicle, call)
+    for each in (call, *blocks):
+        click.echo("\n".join(each.describe(record, vehicle)))
+    if blocks:
+        click.echo("An open loan still pays the old payee: run `act` for its block without delay.")
     confirm("Object to this?" if objects else "Agree to this?", yes)
-    click.echo(consents.say(record, vehicle, call, office, agrees=not objects))
+    for each in (*blocks, call):
+        click.echo(consents.say(record, vehicle, each, office, agrees=not objects))

@@ -53,6 +53,7 @@ def cli(
     """
     from rackstream.operations import cluster_file
     from rackstream.operations.deployment.published import require_own
+    from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import sale
 
     registrar = signer(account)
@@ -65,6 +66,7 @@ def cli(
     click.echo(f"{cluster.name} ({cluster.symbol}):")
     for line in plan.describe():
         click.echo(f"  {line}")
+    require_nothing_pending(str(registrar.address))
     offered = sale.offer(record, cluster, sponsor, trustee, registrar)
     click.echo(f"cluster {offered.cluster_id}: Vehicle {offered.vehicle}")
     click.echo(f"done: {', '.join(offered.done)}" if offered.done else "nothing was left to do")

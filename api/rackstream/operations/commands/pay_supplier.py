@@ -18,7 +18,10 @@ from rackstream.operations.command_line import (
 @command
 @account_option("anybody")
 @cluster_option
-def cli(account: str | None, cluster_id: int, deployments: Path | None) -> None:
+@click.option("--pay-old-payee", is_flag=True, help="Pay although the payee is being replaced.")
+def cli(
+    account: str | None, cluster_id: int, deployments: Path | None, pay_old_payee: bool = False
+) -> None:
     """Pay the supplier of an offered cluster what is due.
 
     The part due on order is paid when the shares are sold, the rest as GPUs pass the acceptance
@@ -26,10 +29,15 @@ def cli(account: str | None, cluster_id: int, deployments: Path | None) -> None:
     day.
     """
     from rackstream.formatting import exact_dollars, utc
+    from rackstream.operations.deployment.financing_contracts import vehicle_of
+    from rackstream.operations.lending import consents
     from rackstream.operations.raising import sale
 
     sender = signer(account)
-    paid = sale.pay_supplier(open_record(deployments), cluster_id, sender)
+    record = open_record(deployments)
+    if not pay_old_payee:
+        consents.require_no_payee_change(record, vehicle_of(record, cluster_id))
+    paid = sale.pay_supplier(record, cluster_id, sender)
     if paid.passed is not None:
         result = "passed" if paid.passed else "failed; the next one has begun"
         click.echo(f"acceptance test: {result}")

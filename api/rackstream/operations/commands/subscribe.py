@@ -60,6 +60,8 @@ def cli(
         click.echo(line)
     for line in offering_views.read_prior_claims(record, view).describe():
         click.echo(f"  {line}")
+    for line in offering_views.read_lock_up(record, view):
+        click.echo(f"  lock-up: {line}")
     who = investor or str(payer.address)
     if who != str(payer.address):
         click.echo(f"The shares, and any refund, go to {who}, not to the account that pays.")

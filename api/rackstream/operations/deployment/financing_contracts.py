@@ -16,9 +16,12 @@ from rackstream.operations.deployment.artifacts import OFFERING, container
 from rackstream.operations.deployment.record import Record, created_address
 from rackstream.operations.deployment.system import DeploymentError, System, instance, selector
 from rackstream.operations.events import newest_first
+from rackstream.types import Address
 
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """Without notice, the registrar could replace a Vehicle before investors can react."""
+
+_SEARCHED_TRANSACTIONS: Final = 100
 
 
 class NoVehicle(DeploymentError):
@@ -55,7 +58,45 @@ def deploy_vehicle(
     system: System, sponsor: AccountAPI | str, deployer: AccountAPI
 ) -> ContractInstance:
     """Deploy a cluster's Vehicle. The registrar then registers the cluster with it as issuer."""
-    contracts = (
+    code = container("Vehicle", system.releases["Vehicle"])
+    return deployer.deploy(code, _vehicle_system(system), sponsor)
+
+
+def find_unused_vehicle(record: Record, sponsor: str, deployer: str) -> ContractInstance | None:
+    """A Vehicle of this sponsor that one of the deployer's last transactions created, and that no
+    cluster was registered with: an interrupted `offer` leaves one.
+    """
+    system, nonce = record.system(), int(chain.provider.get_nonce(deployer))
+    release = system.releases["Vehicle"]
+    arguments = container("Vehicle", release).constructor.encode_input(
+        _vehicle_system(system), sponsor
+    )
+    # A creation that is only simulated returns the code that it would deploy.
+    creation = {"data": to_hex(release.contracts["Vehicle"].creation_code + arguments)}
+    code = chain.provider.make_request("eth_call", [creation, "latest"])
+    registrations = newest_first(
+        "ClusterRegistry",
+        system.registry.address,
+        ["ClusterRegistered"],
+        from_block=record.deployment.contracts["ClusterRegistry"].block,
+    )
+    used = {event.fields["issuer"] for event in registrations}
+    for earlier in reversed(range(max(0, nonce - _SEARCHED_TRANSACTIONS), nonce)):
+        address = created_address(Address(deployer), earlier)
+        if (
+            address in used
+            or chain.provider.make_request("eth_getCode", [address, "latest"]) != code
+        ):
+            continue
+        vehicle = instance("Vehicle", address)
+        if vehicle.sponsor() == sponsor and not vehicle.clusterId():
+            return vehicle
+    return None
+
+
+def _vehicle_system(system: System) -> tuple[Any, ...]:
+    """The constructor's `VehicleSystem`."""
+    return (
         system.authority,
         system.registry,
         system.identity,
@@ -66,7 +107,6 @@ def deploy_vehicle(
         system.offering.address,
         system.stablecoin,
     )
-    return deployer.deploy(container("Vehicle", system.releases["Vehicle"]), contracts, sponsor)
 
 
 def deploy_facility(

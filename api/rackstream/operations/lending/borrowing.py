@@ -12,7 +12,7 @@ from rackstream.domain.revenue.repayment_tables import REPAYMENTS
 from rackstream.errors import Incoherent
 from rackstream.formatting import SECONDS_A_DAY, exact_dollars, percent
 from rackstream.operations.deployment.network import simulate
-from rackstream.operations.deployment.system import System
+from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.lending.consents import VehicleCall
 from rackstream.operations.lending.loans import NOW, facilities_of
 from rackstream.operations.lifecycle.retirement import ProceedsKind
@@ -53,6 +53,24 @@ def opening(facility: ContractInstance, loan: WantedLoan) -> VehicleCall:
     _require_within_ceiling(facility, loan)
     simulate(facility, "open", arguments, str(facility.vehicle()))
     return VehicleCall(str(facility.address), facility.open.encode_input(*arguments))
+
+
+def require_accepted(vehicle: ContractInstance) -> None:
+    """Raise DeploymentError unless all planned GPUs are accepted.
+
+    An open loan keeps its payee. A supplier who is dismissed later could draw it for the GPUs that
+    its successor delivers.
+    """
+    hardware = vehicle.hardware(block_identifier=NOW)
+    accepted, planned = int(hardware.acceptedGpus), int(hardware.plannedGpus)
+    if accepted < planned:
+        raise DeploymentError(
+            f"{accepted:,} of {planned:,} GPUs are accepted. An open loan keeps its payee: if the"
+            " supplier is replaced, it can still draw the loan for GPUs that its successor"
+            " delivers. Borrow when all are accepted, or take this risk with --before-acceptance",
+            value=accepted,
+            limit=planned,
+        )
 
 
 def _require_within_ceiling(facility: ContractInstance, loan: WantedLoan) -> None:

@@ -19,15 +19,20 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.finance_views import Office
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import NotFound, UndecodableAnswer
-from rackstream.financing.call_wording import describe_call
-from rackstream.financing.pending_calls import PendingCall, PendingCallReader
+from rackstream.financing.call_wording import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.financing.pending_calls import (
+    PendingCall,
+    PendingCallReader,
+    new_payee_of,
+    pending_payee,
+)
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import holders_by_role
 from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.income import approve
-from rackstream.operations.lending.loans import debts_of
+from rackstream.operations.lending.loans import debts_of, facilities_of
 from rackstream.types import Address
 
 _ID_DIGITS: Final = 8
@@ -80,6 +85,48 @@ def new_payee(offering: ContractInstance, cluster_id: int, account: str) -> Vehi
     return VehicleCall(
         str(offering.address), offering.changePayee.encode_input(cluster_id, account)
     )
+
+
+def loan_blocks(system: System, vehicle: ContractInstance, call: VehicleCall) -> list[VehicleCall]:
+    """If `call` names a new payee: a call for each open loan that would still pay somebody else.
+
+    A loan's payee cannot change, so these calls block its deposits. Loans that are blocked, or will
+    be after a notice, are left out: another call would restart the notice.
+    """
+    payee, identity = new_payee_of(bytes(call.data)), system.identity
+    if payee is None:
+        return []
+    blocks = []
+    for facility in facilities_of(vehicle):
+        loan = facility.loan()
+        if int(loan.startsAt) <= int(chain.pending_timestamp) or loan.terms.payee == payee:
+            continue
+        limits = identity.limitsOf(facility), identity.scheduledLimits(facility)[0]
+        if all(one[1] != BLOCKING_MAX_HOLDING for one in limits):
+            blocks.append(_loan_limit(system, facility, BLOCKING_MAX_HOLDING))
+    return blocks
+
+
+def loan_unblock(system: System, facility: ContractInstance) -> VehicleCall:
+    """A blocked loan takes deposits again, and its vault shares can be transferred."""
+    return _loan_limit(system, facility, 0)
+
+
+def _loan_limit(system: System, facility: ContractInstance, max_holding: int) -> VehicleCall:
+    identity = system.identity
+    _, _, *others = identity.limitsOf(facility)
+    data = identity.scheduleLimits.encode_input(facility, (0, max_holding, *others))
+    return VehicleCall(str(identity.address), data)
+
+
+def require_no_payee_change(record: Record, vehicle: ContractInstance) -> None:
+    """Raise NotReady while the offering's payee is being replaced."""
+    if (payee := pending_payee(pending(record, vehicle))) is not None:
+        raise NotReady(
+            f"the payee is being replaced by {payee}, and this would pay the old one. Wait until"
+            " the change is made, or pay the old payee with --pay-old-payee",
+            value=payee,
+        )
 
 
 def later_delivery(offering: ContractInstance, cluster_id: int, deliver_by: int) -> VehicleCall:

@@ -12,6 +12,7 @@ from ape.contracts import ContractInstance
 from rackstream.chain.finance_contracts import first_block
 from rackstream.chain.finance_views import HoldingRefusal, LendingLimit
 from rackstream.errors import NotFound
+from rackstream.financing.call_wording import BLOCKING_MAX_HOLDING
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
 from rackstream.operations.deployment.network import newest_time
@@ -62,6 +63,8 @@ def require_lendable(
     system: System, facility: ContractInstance, lender: str, amount_usd6: int
 ) -> None:
     """Raise LendingRefused, with the rule and its limit, if `deposit` would be refused now."""
+    if system.identity.limitsOf(facility).maxHolding == BLOCKING_MAX_HOLDING:
+        raise LendingRefused("nobody can lend now: the offices have blocked deposits to this loan")
     limit_usd6, reason = facility.lendable(block_identifier=NOW)
     if amount_usd6 > int(limit_usd6):
         raise LendingRefused(_why(system, facility, amount_usd6, int(limit_usd6), reason))

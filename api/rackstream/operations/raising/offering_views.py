@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from ape import chain
 from ape.contracts import ContractInstance
 
 from rackstream.chain.finance_views import OfferingState
+from rackstream.financing.lock_up import describe_lock_up
 from rackstream.formatting import exact_dollars
 from rackstream.operations.clusters import require_cluster, share_of
 from rackstream.operations.deployment.artifacts import OFFERING
@@ -79,6 +81,14 @@ def read_prior_claims(record: Record, view: OfferingView) -> PriorClaims:
         for one in (instance("Facility", str(address)) for address in vehicle.facilities())
     )
     return PriorClaims(int(max_tariff), int(max_contracted_rate), loans)
+
+
+def read_lock_up(record: Record, view: OfferingView) -> list[str]:
+    """The lock-ups of the offered shares, one a line."""
+    system = record.system()
+    charter = charter_of(record, instance("Vehicle", view.vehicle))
+    limits = tuple(system.identity.limitsOf(share_of(system, view.cluster_id)))
+    return describe_lock_up(charter, limits, int(chain.pending_timestamp))
 
 
 def charter_of(record: Record, vehicle: ContractInstance) -> tuple[Any, ...]:

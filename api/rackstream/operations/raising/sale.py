@@ -27,6 +27,7 @@ from rackstream.operations.deployment.financing_contracts import (
     LoanCeiling,
     deploy_facility,
     deploy_vehicle,
+    find_unused_vehicle,
     find_vehicle,
     has_replacement_notice,
     offering_of,
@@ -102,7 +103,7 @@ def offer(
 ) -> Offered:
     """Prepare an offering, for the registrar. Run it again after the sponsor's `constitute`.
 
-    1. Deploy the Vehicle, which belongs to the sponsor.
+    1. Check signer and file. Deploy the sponsor's Vehicle, unless an interrupted run left one.
     2. Register the cluster with the Vehicle as issuer, and its share; appoint the trustee.
     3. Once the sponsor has constituted the Vehicle: compare its terms with the file's, and open the
        funding. Investors can subscribe from then on.
@@ -124,8 +125,11 @@ def offer(
     if vehicle is None:
         plan.sale.check(pending_time())
         owner = sponsor or str(registrar.address)
-        vehicle = deploy_vehicle(system, owner, registrar)
-        done.append("Vehicle deployed")
+        clusters.require_registrable(system, cluster, str(registrar.address))
+        vehicle = find_unused_vehicle(record, owner, str(registrar.address))
+        if vehicle is None:
+            vehicle = deploy_vehicle(system, owner, registrar)
+            done.append("Vehicle deployed")
     is_constituted = bool(vehicle.clusterId())
     registered = clusters.register_cluster(
         record, system, cluster, str(vehicle.address), registrar, opens_funding=False

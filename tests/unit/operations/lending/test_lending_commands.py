@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from importlib import import_module
@@ -195,6 +196,30 @@ def test_consent__every_proposal__is_shown_in_words_and_carried_out(
         assert not authority.hasRole(roles.over(power, cluster_id), customer)[0]
     with pytest.raises(NotFound, match=f"{who} is not operator of cluster {cluster_id}"):
         run(trustee, "consent", dismiss_operator=who)
+
+
+def test_consent__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(
+    run, opened, customer
+):
+    trustee, sponsor, lender = opened.scenario.trustee, opened.raised.sponsor, opened.lender
+
+    said = run(trustee, "consent", payee=str(customer.address))
+
+    assert "Block deposits to loan 1" in said
+    block, change = re.findall(r"^call (0x\w+)", said, re.MULTILINE)
+    run(sponsor, "consent", call_id=change)
+    run(customer, "act", call_id=block)
+    assert opened.facility.maxDeposit(lender) == 0
+    with pytest.raises(LendingRefused, match="blocked deposits"):
+        _lend(run, opened)
+    with pytest.raises(NotReady, match=f"being replaced by {customer.address}"):
+        run(customer, "pay_supplier")
+    assert f"paid to {opened.raised.supplier}" in run(customer, "pay_supplier", pay_old_payee=True)
+
+    (unblock,) = re.findall(r"call (0x\w+)", run(trustee, "consent", unblock_loan=1))
+    run(sponsor, "consent", call_id=unblock)
+    run(customer, "act", call_id=unblock)
+    assert opened.facility.maxDeposit(lender) == PRINCIPAL
 
 
 def test_consent__agreed_before__does_not_restart_the_notice(

@@ -6,6 +6,7 @@ import io
 import shutil
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import click
 import pytest
@@ -15,14 +16,19 @@ from rich.console import Console
 
 from rackstream.chain import roles
 from rackstream.chain.finance_views import OfferingState
-from rackstream.errors import ConfigurationError, InvalidInput
+from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.formatting import utc
 from rackstream.operations import cluster_file, clusters, orders
 from rackstream.operations.cluster_file import ClusterFile
+from rackstream.operations.commands import borrow as borrow_command
 from rackstream.operations.commands import refund as refund_command
 from rackstream.operations.commands import subscribe as subscribe_command
 from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment.financing_contracts import NoVehicle, vehicle_of
+from rackstream.operations.deployment.financing_contracts import (
+    NoVehicle,
+    deploy_vehicle,
+    vehicle_of,
+)
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.role_holders import members_of
 from rackstream.operations.deployment.system import DeploymentError
@@ -170,6 +176,60 @@ def test_offer__date_that_has_passed__is_refused_before_anything(
         )
 
     assert chain.blocks.height == before
+
+
+def test_offer__wrong_signer_or_file__deploys_nothing(copied, cluster, registrar, keeper):
+    other = replace(cluster, name="Other")
+    misplaced = replace(other, gpus=SimpleNamespace(cluster_id=99))
+    before = chain.blocks.height
+
+    for file, signer, words in (
+        (other, keeper, f"{keeper.address} is not the registrar"),
+        (replace(other, authorised_shares=2**63), registrar, "AuthorisedSharesOutOfRange"),
+        (misplaced, registrar, "manifest is for cluster 99"),
+    ):
+        with pytest.raises(RackstreamError, match=words):
+            sale.offer(copied, file, None, None, signer)
+        assert chain.blocks.height == before
+
+
+def test_offer__interrupted_after_the_vehicle__uses_it(copied, cluster, issuer, registrar):
+    left = deploy_vehicle(copied.system(), issuer, registrar)
+    deploy_vehicle(copied.system(), registrar, registrar)
+
+    found = sale.offer(copied, replace(cluster, name="Other"), issuer.address, None, registrar)
+    third = sale.offer(copied, replace(cluster, name="Third"), issuer.address, None, registrar)
+
+    assert found.vehicle == left.address != third.vehicle
+    assert "Vehicle deployed" not in found.done
+
+
+def test_borrow__before_acceptance__needs_the_flag(
+    record, offered, records, accounts, issuer, keeper, capsys
+):
+    options = {
+        "account": f"TEST::{[one.address for one in accounts].index(issuer.address)}",
+        "cluster_id": offered,
+        "rank": 1,
+        "principal": 1_000 * USD,
+        "rate_bps": 100,
+        "periods": 12,
+        "repayment": "level",
+        "lend_until": int(chain.pending_timestamp) + 100 * DAY,
+        "grace_days": 60,
+        "payee": keeper.address,
+        "agent": keeper.address,
+        "yes": True,
+        "deployments": records,
+    }
+    before = chain.blocks.height
+
+    with pytest.raises(DeploymentError, match=r"0 of \d+ GPUs are accepted.*--before-acceptance"):
+        borrow_command.cli.callback(**options)
+
+    assert chain.blocks.height == before
+    borrow_command.cli.callback(**options, before_acceptance=True)
+    assert "waits for the trustee" in capsys.readouterr().out
 
 
 def test_constitute__by_somebody_else__names_the_sponsor(
@@ -326,6 +386,9 @@ def test_subscribe__repeated__asks_before_it_pays_again(
         )
 
     run(yes=False)
+    said = capsys.readouterr().out
+    assert "nobody can sell or transfer shares until the cluster is live" in said
+    assert "retail investors cannot sell or transfer before 2031-01-01" in said
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     with pytest.raises(click.Abort):
         run(yes=False)
