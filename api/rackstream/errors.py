@@ -807,3 +807,9 @@ class ClockSetBack(Unavailable):
 
 class OutboxUnavailable(Unavailable):
     code = "outbox-unavailable"
+
+
+class TransactionRefused(Conflict):
+    """A contract would refuse the transaction now; the message is a sentence for the signer."""
+
+    code = "transaction-refused"

@@ -113,3 +113,7 @@ def counted(number: int, noun: str) -> str:
 def is_formula(text: str) -> bool:
     """Whether a spreadsheet would evaluate this cell of a CSV file."""
     return text.lstrip().startswith(("=", "+", "-", "@", "\uff1d", "\uff0b", "\uff0d", "\uff20"))
+
+
+def short(address: str) -> str:
+    return f"{address[:6]}…{address[-4:]}"

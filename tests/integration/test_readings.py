@@ -19,10 +19,12 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block
 from rackstream.clock import ManualClock
 from rackstream.errors import Busy, ChainTimeout, UnknownCluster
+from rackstream.features.clusters import routes
+from rackstream.features.clusters.reader import blocks
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.kit.caches import KeyedCache
 from rackstream.types import Address, ClusterId
-from rackstream.web import pages, readings, shared
 from rackstream.web.app import create_app
-from rackstream.web.readings import ChainReader
 from tests.support.scenario import SHARE, Scenario
 from tests.support.web import deployment_of
 
@@ -189,7 +191,7 @@ async def test_cluster__node_hangs__ends_in_time(
     fleet: Fleet, client: Counting, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reading = await _reader(fleet, client).latest()
-    monkeypatch.setattr(readings, "MAX_SECONDS", 0.05)
+    monkeypatch.setattr(blocks, "MAX_SECONDS", 0.05)
     monkeypatch.setattr(client, "call", lambda *_, **__: asyncio.sleep(60))
 
     with pytest.raises(ChainTimeout):
@@ -203,7 +205,7 @@ async def test_shared_by_key__more_keys_than_kept__forgets_the_oldest() -> None:
         asked.append(key)
         return -key
 
-    results = shared.SharedByKey(read, 2)
+    results = KeyedCache(read, 2)
     assert [await results.get(key) for key in (1, 2, 2, 3, 2, 1)] == [-1, -2, -2, -3, -2, -1]
     assert asked == [1, 2, 3, 1]
 
@@ -211,7 +213,7 @@ async def test_shared_by_key__more_keys_than_kept__forgets_the_oldest() -> None:
 async def test_clusters_page__more_than_fit__leads_to_the_others(
     fleet: Fleet, client: Counting, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(pages, "CLUSTERS_A_PAGE", 20)
+    monkeypatch.setattr(routes, "CLUSTERS_A_PAGE", 20)
     app = create_app(client, fleet.deployment, ManualClock(), depth=0, cache_seconds=60)
     transport = httpx.ASGITransport(app=app)
     async with httpx.AsyncClient(transport=transport, base_url="http://pages") as browser:

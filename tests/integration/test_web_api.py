@@ -13,10 +13,9 @@ from rackstream.chain.batches import BatchingClient
 from rackstream.clock import ManualClock
 from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web.app import create_app
-from rackstream.web.rest.documented import EXAMPLES
 from tests.support.own_node import Node
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario
-from tests.support.web import HOSTILE_NAME, Market, open_market, shape_of
+from tests.support.web import EXAMPLES, HOSTILE_NAME, Market, open_market, shape_of
 
 LOAN_USD6 = 150 * USD
 ORIGIN = "https://dashboard.example"

@@ -16,12 +16,11 @@ from rackstream.chain.platform import Platform
 from rackstream.clock import ManualClock
 from rackstream.features.platform.sources import read_creations
 from rackstream.web.app import create_app
-from rackstream.web.rest.documented import EXAMPLES
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
 from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.raising import DAY, HARD_CAP, PRICE
 from tests.support.scenario import USD, Scenario, travel_to
-from tests.support.web import HOSTILE_NAME, shape_of
+from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
 
 
 @pytest.fixture(scope="module")

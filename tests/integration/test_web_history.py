@@ -17,10 +17,9 @@ from rackstream.clock import ManualClock
 from rackstream.index.chain_index import ChainIndex
 from rackstream.store.database import Database
 from rackstream.web.app import create_app
-from rackstream.web.rest.documented import EXAMPLES
 from tests.support.database import database, migrated, postgres
 from tests.support.scenario import SHARE, Scenario
-from tests.support.web import Market, open_market, shape_of
+from tests.support.web import EXAMPLES, Market, open_market, shape_of
 
 __all__ = ["database", "migrated", "postgres"]
 
@@ -104,7 +103,7 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
     assert {(one["kind"], one["paidTo"]) for one in found} == {("income", holder.address)}
     assert shape_of(page) == shape_of(EXAMPLES["/v1/portfolio/{address}/payments"])
     for size, has_more in ((2, True), (3, False)):
-        monkeypatch.setattr("rackstream.web.index_pages.PAYMENTS_A_PAGE", size)
+        monkeypatch.setattr("rackstream.features.income.routes.PAYMENTS_A_PAGE", size)
         shown = (await api.get(f"/portfolio/{holder.address}/payments")).text
         assert ("Earlier payments" in shown) == has_more
         assert [claim in shown for claim in claims[::-1]] == [True, True, not has_more]

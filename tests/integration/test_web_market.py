@@ -15,11 +15,10 @@ from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
 from rackstream.clock import ManualClock
 from rackstream.web.app import create_app
-from rackstream.web.rest.documented import EXAMPLES
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to
 from tests.support.versions import without_market
-from tests.support.web import HOSTILE_NAME, shape_of
+from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
 
 
 @pytest.fixture(scope="module")

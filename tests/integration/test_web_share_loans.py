@@ -21,11 +21,10 @@ from rackstream.clock import ManualClock
 from rackstream.errors import ChainTimeout
 from rackstream.features.share_loans.reader.positions import ShareLoanReader
 from rackstream.web.app import create_app
-from rackstream.web.rest.documented import EXAMPLES
 from tests.support.marketplace import Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario
 from tests.support.share_loans import DAY, loans_of, pass_days, stream_income
-from tests.support.web import HOSTILE_NAME, shape_of
+from tests.support.web import EXAMPLES, HOSTILE_NAME, shape_of
 
 OFFER = {"dollars": "20000", "limit": "15", "rate": "11", "notice": "7"}
 

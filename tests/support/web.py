@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from importlib.resources import files
 from pathlib import Path
 
 import httpx
@@ -25,6 +27,13 @@ from tests.support.oracle import Figures, ReporterGroup, end_of, reporter_keys
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch
 
 HOSTILE_NAME = "<script>alert(1)</script>"
+
+EXAMPLES = {
+    path: example
+    for file in files("rackstream.features").glob("*/examples.json")
+    for path, example in json.loads(file.read_bytes()).items()
+}
+"""The examples in the API's documentation, by path."""
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,10 @@ from typing import Any
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Stablecoin
-from rackstream.chain.finance_contracts import Facility, Offering
-from rackstream.chain.finance_views import LoanState, OfferingTotals, Subscription
 from rackstream.chain.views import Block
 from rackstream.domain.signing.codec import json_integer
+from rackstream.features.loans.contract import Facility, LoanState
+from rackstream.features.offerings.contract import Offering, OfferingTotals, Subscription
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import LocalCluster
 from rackstream.localnet.local_financing import SUBSCRIPTIONS, LocalFinancing

@@ -26,15 +26,15 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, IdentityRegistry
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import Facility, Offering, Vehicle
-from rackstream.chain.finance_views import OfferingState, OfferingTotals
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ChainError, ContractReverted
-from rackstream.financing.offering_reader import OfferingReader
-from rackstream.financing.pending_calls import PendingCallReader, pending_payee
+from rackstream.features.loans.contract import Facility
+from rackstream.features.offerings.contract import Offering, OfferingState, OfferingTotals, Vehicle
+from rackstream.features.offerings.reader.offerings import OfferingReader
+from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.service.transactions.sender import Call
 from rackstream.types import Address, ClusterId, Epoch

@@ -10,13 +10,13 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry
 from rackstream.chain.deployments import Deployment
-from rackstream.chain.finance_contracts import Vehicle
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.errors import ChainError
-from rackstream.financing.call_wording import describe_call
-from rackstream.financing.loan_reader import LoanReader, LoansReading
-from rackstream.financing.pending_calls import PendingCallReader, pending_payee
+from rackstream.features.loans.messages import describe_call
+from rackstream.features.loans.reader.loans import LoanReader, LoansReading
+from rackstream.features.offerings.contract import Vehicle
+from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.keeper.metrics import Metrics
 from rackstream.types import BPS, ClusterId

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from rackstream.chain.finance_contracts import Facility, Offering, Vehicle
 from rackstream.chain.views import Receipt
+from rackstream.features.loans.contract import Facility
+from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.formatting import dollars, percent
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.dev_accounts import Account

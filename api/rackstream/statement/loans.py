@@ -18,12 +18,13 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.finance_contracts import Facility, first_block
 from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.financing.loan_reader import LoanReader
-from rackstream.financing.offering_reader import OfferingReader
+from rackstream.features.loans.contract import Facility
+from rackstream.features.loans.reader.loans import LoanReader
+from rackstream.features.offerings.contract import first_block
+from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.statement.income_statement import MissingEvents, PaymentKind, Payout, Share, Year
 from rackstream.types import Address, ClusterId, Digest

@@ -22,13 +22,13 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import CapitalProceeds, ClusterRegistry, ClusterShare, DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.event_reader import EventReader
-from rackstream.chain.finance_contracts import offering_record
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
+from rackstream.features.offerings.contract import offering_record
 from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
 from rackstream.features.trades.contract import share_market_in
 from rackstream.statement.income_statement import (

@@ -5,27 +5,79 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, nullcontext
+from hashlib import sha256
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final
 
 from fastapi import FastAPI
+from fastapi.middleware.gzip import GZipMiddleware
+from fastapi.staticfiles import StaticFiles
+from starlette.datastructures import MutableHeaders
+from starlette.exceptions import HTTPException
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.networks import network_name
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
+from rackstream.errors import (
+    RackstreamError,
+)
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.routes import routes as clusters_routes
+from rackstream.features.income.routes import routes as income_routes
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.leases.routes import routes as leases_routes
+from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.loans.routes import routes as loans_routes
+from rackstream.features.offerings.contract import offering_record
+from rackstream.features.offerings.reader.offerings import OfferingCache
+from rackstream.features.offerings.routes import routes as offerings_routes
+from rackstream.features.payments.routes import ReceiptReader
+from rackstream.features.payments.routes import routes as payments_routes
+from rackstream.features.share_loans.reader.cache import ShareLoanCache
+from rackstream.features.share_loans.routes import routes as share_loans_routes
+from rackstream.features.shares.routes import routes as shares_routes
+from rackstream.features.trades.reader import TradeCache
+from rackstream.features.trades.routes import routes as trades_routes
 from rackstream.index.chain_index import ChainIndex
-from rackstream.web import finance_pages, receipt_page, wallet_routes
-from rackstream.web.finance_desk import FinanceDesk
-from rackstream.web.index_pages import index_pages
-from rackstream.web.market import market_pages, trade_routes
-from rackstream.web.market.market_desk import MarketDesk
+from rackstream.kit.web.event_streams import EventStreams
+from rackstream.kit.web.site import Site
+from rackstream.service.web.request_log import RequestLog
+from rackstream.web import market_pages, pages
+from rackstream.web.api import ApiPaths, create_api
+from rackstream.web.errors import crashed_page, failed_page, refused_page
+from rackstream.web.investments import InvestmentCache
 from rackstream.web.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader
-from rackstream.web.pages import create_pages
-from rackstream.web.readings import ChainReader
-from rackstream.web.rest.api import ApiPaths, create_api
-from rackstream.web.rest.event_streams import EventStreams
-from rackstream.web.share_loans import loan_pages, loan_routes
-from rackstream.web.share_loans.loan_readings import ShareLoanReadings
 from rackstream.web.statements import StatementDesk
+
+ROUTES: Final = (
+    clusters_routes,
+    shares_routes,
+    income_routes,
+    payments_routes,
+    offerings_routes,
+    loans_routes,
+    trades_routes,
+    leases_routes,
+    share_loans_routes,
+    pages.routes,
+    market_pages.routes,
+)
+
+_STATIC: Final = Path(__file__).parent / "static"
+
+HEADERS: Final = {
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self';"
+    " font-src data:; img-src data:; connect-src 'self'; form-action 'self'; base-uri 'none';"
+    " frame-ancestors 'none'",
+    "Referrer-Policy": "no-referrer",
+    "X-Content-Type-Options": "nosniff",
+}
 
 
 def create_app(
@@ -54,44 +106,82 @@ def create_app(
             yield
         await client.close()
 
-    reader = ChainReader(
-        client,
-        deployment,
-        depth=depth,
-        cache_seconds=cache_seconds,
-        held=None if index is None else index.held_clusters,
-    )
-    streams = EventStreams(
-        reader, stopping or asyncio.Event(), limit=max_streams, poll_seconds=cache_seconds
-    )
-    finance = FinanceDesk(client, deployment)
-    app = create_pages(
-        reader,
-        StatementDesk(client, deployment),
-        DueCallReader(client, deployment),
-        finance,
-        deployment,
+    platform = Platform(client, deployment)
+    held = None if index is None else index.held_clusters
+    reader = ChainReader(client, deployment, depth=depth, cache_seconds=cache_seconds, held=held)
+    stopping = stopping or asyncio.Event()
+    offerings, trades = OfferingCache(platform), TradeCache(platform)
+    site = Site(
+        platform,
         clock,
+        readers=[
+            reader,
+            EventStreams(reader, stopping, limit=max_streams, poll_seconds=cache_seconds),
+            StatementDesk(client, deployment),
+            DueCallReader(client, deployment),
+            ReceiptReader(client, deployment),
+            offerings,
+            LoanCache(platform),
+            InvestmentCache(platform, offerings),
+            trades,
+            LeaseCache(platform),
+            ShareLoanCache(platform, trades.reader),
+            *(() if index is None else (index, index.queries)),
+            *([NodeStateReader(reporter_urls)] if reporter_urls else ()),
+        ],
+        templates=[routes.folder / "templates" for routes in ROUTES],
+        filters={name: function for routes in ROUTES for name, function in routes.filters.items()},
+        constants=_constants(deployment),
     )
-    wallet_routes.install(app, client, deployment)
-    finance_pages.install(app, client, deployment)
-    receipt_page.install(app, client, deployment)
-    app.router.lifespan_context = lifespan
-    app.state.index = index
-    app.state.nodes = NodeStateReader(reporter_urls) if reporter_urls else None
-    for router in (
-        index_pages,
-        market_pages.router,
-        trade_routes.router,
-        loan_pages.router,
-        loan_routes.router,
-    ):
-        app.include_router(router)
-    api = create_api(
-        reader, streams, finance, cors_origins, None if index is None else index.queries
-    )
-    app.state.market = api.state.market = market = MarketDesk(client, deployment)
-    loans = ShareLoanReadings(client, deployment, market.offer_reader)
-    app.state.share_loans = api.state.share_loans = loans
+    app = FastAPI(openapi_url=None, redirect_slashes=False, lifespan=lifespan)
+    api = create_api(ROUTES, cors_origins)
+    app.state.site = api.state.site = site
+    for routes in ROUTES:
+        app.include_router(routes.pages)
+        app.include_router(routes.wallets)
+    app.mount("/static", StaticFiles(directory=_STATIC))
+    app.add_exception_handler(RackstreamError, failed_page)
+    app.add_exception_handler(HTTPException, refused_page)
+    app.add_middleware(RequestLog, on_error=crashed_page)
+    app.add_middleware(_Headers)
+    app.add_middleware(GZipMiddleware, compresslevel=5)
     app.add_middleware(ApiPaths, api=api)
     return app
+
+
+def _constants(deployment: Deployment) -> dict[str, object]:
+    """The values that all templates can use."""
+    offering = offering_record(deployment)
+    return {
+        "chain_id": deployment.chain_id,
+        "network": network_name(deployment.chain_id),
+        "contracts": {name: record.address for name, record in deployment.contracts.items()},
+        "offering_address": None if offering is None else offering.address,
+        "has_market": deployment.find("ShareMarket") is not None,
+        "has_share_loans": deployment.find("ShareLoans") is not None,
+        "statuses": ClusterStatus,
+        "version": _digest_of_assets(),
+    }
+
+
+class _Headers:
+    """Adds HEADERS to every response. Assets have a version in their address and never change."""
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        async def send_with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                headers = MutableHeaders(scope=message)
+                headers.update(HEADERS)
+                if scope["path"].startswith("/static/") and message["status"] == HTTPStatus.OK:
+                    headers["Cache-Control"] = "public, max-age=31536000, immutable"
+            await send(message)
+
+        await self._app(scope, receive, send_with_headers)
+
+
+def _digest_of_assets() -> str:
+    content = b"".join(path.read_bytes() for path in sorted(_STATIC.iterdir()))
+    return sha256(content).hexdigest()[:12]

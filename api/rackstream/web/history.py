@@ -15,10 +15,10 @@ import structlog
 
 from rackstream.errors import NotStarted, RackstreamError, StoreUnavailable
 from rackstream.index.queries import ClusterDay, EventPosition, IncomePayment, IndexQueries, day_of
+from rackstream.kit.web import charts
+from rackstream.kit.web.filters import date_of
 from rackstream.types import Address, ClusterId
-from rackstream.web import charts
 from rackstream.web.machine_hours import HOURS, MachineHours
-from rackstream.web.wording import date_of
 
 _log = structlog.get_logger("rackstream.web")
 

@@ -10,9 +10,9 @@ from typing import Final
 
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.kit.web import charts
+from rackstream.kit.web.filters import clock
 from rackstream.types import EPOCH_SECONDS, Epoch
-from rackstream.web import charts
-from rackstream.web.wording import clock
 
 HOURS: Final = 24
 

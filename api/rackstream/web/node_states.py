@@ -16,8 +16,8 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Oversized, host_of, reason_of
+from rackstream.kit.caches import KeyedCache
 from rackstream.types import SILENT_AFTER_SECONDS, Address, ClusterId
-from rackstream.web.shared import SharedByKey
 
 _log = structlog.get_logger("rackstream.web")
 
@@ -51,7 +51,7 @@ class NodeStateReader:
 
     def __init__(self, reporter_urls: Sequence[str]) -> None:
         self._urls = reporter_urls
-        self._shared = SharedByKey(self._ask, _KEPT_CLUSTERS)
+        self._shared = KeyedCache(self._ask, _KEPT_CLUSTERS)
 
     async def read(self, cluster_id: ClusterId, root: bytes, now: int) -> list[NodeState] | None:
         """The nodes of the GPU set with this root, silent ones first; None without an answer."""

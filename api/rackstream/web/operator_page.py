@@ -18,11 +18,11 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import TrancheState
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start
 from rackstream.errors import ContractReverted
+from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.formatting import dollars
+from rackstream.kit.web.filters import moment
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
-from rackstream.web.figures import ClusterPage
 from rackstream.web.node_states import NodeState
-from rackstream.web.wording import moment
 
 LATE_SECONDS: Final = 1_800
 """Reporters agree on an hour within this time after its end."""

@@ -12,11 +12,11 @@ from typing import Final
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
+from rackstream.kit.caches import Turns
 from rackstream.statement.files import write_json, write_workbook
 from rackstream.statement.income_statement import Year
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
-from rackstream.web.shared import Turns
 
 MEDIA_TYPES: Final = {
     "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",

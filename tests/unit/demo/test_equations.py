@@ -10,7 +10,6 @@ from typing import Any, cast
 
 import pytest
 
-from rackstream.chain.finance_views import LoanState, LoanTerms, OfferingTotals, Subscription
 from rackstream.chain.views import (
     EARNED_SCALE,
     AccountState,
@@ -25,6 +24,8 @@ from rackstream.demo.funding_equations import equations_of_offering, exact_inter
 from rackstream.demo.market_result import MarketResult
 from rackstream.demo.scenario import DemoScenario
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.loans.contract import LoanState, LoanTerms
+from rackstream.features.offerings.contract import OfferingTotals, Subscription
 from rackstream.localnet import dev_accounts as actors
 from rackstream.localnet.cluster_setup import (
     CUSTOMER_FUNDS_USD6,

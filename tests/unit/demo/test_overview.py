@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from rackstream.chain.finance_views import Subscription
 from rackstream.demo.equation import equal
 from rackstream.demo.overview import print_overview
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.offerings.contract import Subscription
 from rackstream.types import ClusterId
 
 FILES = {"picture": Path("out/demo/chart.png"), "report": Path("out/demo/report.txt")}

@@ -10,12 +10,13 @@ from ape import chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.finance_views import LendingLimit, OfferingState, Office
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.financing.loan_reader import LoanReader
-from rackstream.financing.offering_reader import OfferingReader
-from rackstream.financing.pending_calls import PendingCallReader
+from rackstream.features.loans.contract import LendingLimit
+from rackstream.features.loans.reader.loans import LoanReader
+from rackstream.features.offerings.contract import OfferingState, Office
+from rackstream.features.offerings.reader.offerings import OfferingReader
+from rackstream.features.offerings.reader.pending_calls import PendingCallReader
 from rackstream.types import ClusterId
 from tests.support.borrowing import (
     LOAN_NAME,

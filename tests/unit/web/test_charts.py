@@ -7,9 +7,9 @@ import re
 import pytest
 
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.reader.figures import IncomeSplit
+from rackstream.kit.web import charts
 from rackstream.types import ClusterId, Epoch
-from rackstream.web import charts
-from rackstream.web.figures import IncomeSplit
 from rackstream.web.machine_hours import MachineHours
 
 

@@ -11,8 +11,8 @@ import pytest
 from pydantic import BaseModel
 
 from rackstream.errors import Busy, ChainUnavailable, UnknownCluster
-from rackstream.web.rest import event_streams
-from rackstream.web.rest.event_streams import EventStreams, FollowedState
+from rackstream.kit.web import event_streams
+from rackstream.kit.web.event_streams import EventStreams, FollowedState
 
 
 class Answer(BaseModel):

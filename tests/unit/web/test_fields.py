@@ -7,7 +7,7 @@ import pytest
 from rackstream.errors import Malformed
 from rackstream.features.trades.messages import share_count
 from rackstream.formatting import dollars, percent, price, shares
-from rackstream.web.fields import parse_dollars, parse_rate, parse_shares, parse_whole
+from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_shares, parse_whole
 
 
 @pytest.mark.parametrize("amount", [1, 10**6, 1_005_000, 10**9, 999_999 * 10**6, 10**12 + 1])

@@ -7,19 +7,18 @@ from fractions import Fraction
 import pytest
 
 from rackstream.chain.views import EARNED_SCALE, RATE_SCALE, AccountState, StreamState
-from rackstream.types import Address
-from rackstream.web.figures import (
+from rackstream.features.clusters.reader.blocks import ShareReading
+from rackstream.features.clusters.reader.figures import (
     GrowingAmount,
     IncomeSplit,
     Rate,
     apportion,
-    claimable,
     paid_to_holders,
     stream_rates,
-    total,
 )
-from rackstream.web.readings import ShareReading
-from rackstream.web.wording import moment, price, rate, rates
+from rackstream.features.income.reader import claimable, total
+from rackstream.kit.web.filters import moment, price, rate, rates
+from rackstream.types import Address
 
 NOW = 1_800_000_000
 HOLDER = Address("0x" + "11" * 20)

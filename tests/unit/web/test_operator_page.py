@@ -14,10 +14,10 @@ from rackstream.chain.views import (
     TrancheState,
     WaterfallState,
 )
+from rackstream.features.clusters.reader.blocks import ClusterReading, ReportsReading
+from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.types import EPOCH_SECONDS, Address, ClusterId
-from rackstream.web.figures import ClusterPage
 from rackstream.web.operator_page import DueCalls, operator_tasks
-from rackstream.web.readings import ClusterReading, ReportsReading
 
 HOUR = 500_000
 NOW = HOUR * EPOCH_SECONDS + 1_900

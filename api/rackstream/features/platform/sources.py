@@ -11,10 +11,10 @@ from urllib.parse import urlencode
 
 from rackstream.chain import contract_releases, release_sources
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.finance_contracts import Offering, Vehicle
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.types import Address
 
 

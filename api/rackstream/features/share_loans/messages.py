@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
-from rackstream.errors import Conflict, ContractReverted
+from rackstream.chain.explain import Reverts
+from rackstream.errors import Conflict
 from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource
 from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
-from rackstream.features.trades.messages import EXPIRED, NOT_OPEN, share_count
+from rackstream.features.trades.messages import share_count
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import percent, price, utc
 
@@ -99,11 +100,6 @@ def describe_event(event: DecodedEvent) -> str | None:
     return sentence(event.fields) if sentence else None
 
 
-def describe_revert(refusal: ContractReverted) -> str:
-    sentence = _REVERTS.get(refusal.name)
-    return sentence(refusal.arguments) if sentence else f"The transaction {refusal.message}."
-
-
 def _repaid(f: Mapping[str, Any]) -> str:
     rest = f"{price(f['debtUsd6'])} are left" if f["debtUsd6"] else "The loan is repaid"
     return (
@@ -164,43 +160,36 @@ _EVENTS: Final[Mapping[str, _Sentence]] = {
     ),
 }
 
-_REVERTS: Final[Mapping[str, _Sentence]] = {
-    "OfferBook_NotOpen": lambda _: NOT_OPEN,
-    "OfferBook_Expired": lambda _: EXPIRED,
-    "OfferBook_NotEnoughLeft": lambda f: f"The offer has {price(f['left'])} left.",
-    "OfferBook_NotTheMaker": lambda _: "Only its maker can cancel an offer.",
-    "OfferBook_NotTheTaker": lambda f: f"This offer is reserved for {f['taker']}.",
-    "OfferBook_AlreadyPosted": lambda _: "This offer was already posted.",
-    "InflowPausable_Paused": lambda f: f"The guardian has paused this until {utc(f['untilAt'])}.",
-    "ShareLoans_NoShare": lambda _: "The cluster has no shares yet.",
-    "ShareLoans_NotLive": lambda _: "The cluster is not live.",
-    "ShareLoans_Stale": lambda _: "The cluster’s figures are stale. New loans wait for a report.",
-    "ShareLoans_Retired": lambda _: "The cluster is retired: its shares are no longer sold.",
-    "ShareLoans_OwnOffer": lambda _: "You cannot lend to yourself.",
+REVERTS: Final[Reverts] = {
+    "ShareLoans_NoShare": "The cluster has no shares yet.",
+    "ShareLoans_NotLive": "The cluster is not live.",
+    "ShareLoans_Stale": "The cluster’s figures are stale. New loans wait for a report.",
+    "ShareLoans_Retired": "The cluster is retired: its shares are no longer sold.",
+    "ShareLoans_OwnOffer": "You cannot lend to yourself.",
     "ShareLoans_NotTheHolder": _not_the_holder,
     "ShareLoans_NotTheLender": lambda f: f"Only the lender can do this: {f['lender']}.",
     "ShareLoans_InvalidLender": lambda f: f"{f['lender']} cannot be a lender.",
     "ShareLoans_WalletNotAttested": lambda f: not_attested(f["wallet"]),
     "ShareLoans_TooSmall": lambda f: f"The loan must be at least {price(f['minimumUsd6'])}.",
     "ShareLoans_OverLimit": lambda f: f"The shares support at most {price(f['limitUsd6'])}.",
-    "ShareLoans_NoDebt": lambda _: NO_DEBT,
+    "ShareLoans_NoDebt": NO_DEBT,
     "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} are still owed.",
-    "ShareLoans_NothingToCollect": lambda _: "The loan wallet has nothing that could be paid now.",
-    "ShareLoans_NoCollateral": lambda _: "The loan wallet has no shares that could move.",
-    "ShareLoans_NothingOwed": lambda _: "No payment waits for this lender.",
+    "ShareLoans_NothingToCollect": "The loan wallet has nothing that could be paid now.",
+    "ShareLoans_NoCollateral": "The loan wallet has no shares that could move.",
+    "ShareLoans_NothingOwed": "No payment waits for this lender.",
     "ShareLoans_AlreadyCalled": lambda f: (
         f"The loan is already called. Its notice ends at {utc(f['noticeEndsAt'])}."
     ),
-    "ShareLoans_NotCalled": lambda _: "The loan is not called.",
+    "ShareLoans_NotCalled": "The loan is not called.",
     "ShareLoans_TooEarly": lambda f: f"The price can be lowered from {utc(f['lowerFromAt'])}.",
-    "ShareLoans_CollateralFrozen": lambda _: "The price stands while shares are frozen or locked.",
+    "ShareLoans_CollateralFrozen": "The price stands while shares are frozen or locked.",
     "ShareLoans_AtFloor": lambda f: (
         f"The price is at its floor of {price(f['floorUsd6PerShare'])}. A lender who would accept"
         " less forgives part of the loan."
     ),
-    "ShareLoans_NotForSale": lambda _: NOT_FOR_SALE,
+    "ShareLoans_NotForSale": NOT_FOR_SALE,
     "ShareLoans_PriceTooHigh": lambda f: f"The price rose to {price(f['priceUsd6PerShare'])}.",
-    "ClusterShare_BooksClosed": lambda _: (
+    "ClusterShare_BooksClosed": (
         "The cluster’s books are closed, so its shares stay in the loan wallet. Collecting pays"
         " what they receive to the borrower."
     ),

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.errors import Conflict, ContractReverted
+from rackstream.chain.explain import Reverts
+from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import UNIT, price, shares, utc
@@ -20,12 +21,13 @@ EXPIRED: Final = "This offer has expired."
 BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller."
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
-_REVERTS: Final = {
+REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
     "ShareMarket_OwnOffer": OWN_OFFER,
     "OfferBook_NotOpen": NOT_OPEN,
     "OfferBook_Expired": EXPIRED,
-    "OfferBook_NotEnoughLeft": "Somebody else took some of these shares first.",
+    "OfferBook_NotEnoughLeft": "The offer does not have that much left.",
+    "OfferBook_NotTheTaker": "This offer is reserved for {taker}.",
     "OfferBook_NotTheMaker": "Only its maker can cancel an offer.",
     "OfferBook_AlreadyPosted": "This offer was already posted.",
 }
@@ -76,10 +78,6 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
         verb = "posted" if event.name == "OfferPosted" else "cancelled"
         return f"Offer {short_id(fields['offerId'])} is {verb}."
     return "The network has confirmed it."
-
-
-def describe_revert(refusal: ContractReverted) -> str:
-    return _REVERTS.get(refusal.name, f"The transaction {refusal.message}.")
 
 
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:

@@ -19,6 +19,8 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.explain import explain
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import (
     Conflict,
@@ -42,9 +44,6 @@ from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, Clu
 
 DEFAULT_HOURS: Final = 24
 MAX_HOURS: Final = 720
-
-NEXT_BLOCK: Final = "pending"
-"""On a quiet chain the newest block can be old, and attestations and lock-ups end with time."""
 
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
@@ -83,7 +82,7 @@ class TradePlanner:
         self._offers = offers or ShareOfferReader(client, deployment)
         self._coin = Stablecoin(client, deployment.stablecoin_address())
 
-    async def post(self, maker: Address, draft: OfferDraft) -> TradePlan:
+    async def post(self, maker: Address, draft: OfferDraft) -> Plan:
         """Post an offer that the maker's wallet covers now."""
         _check_draft(draft)
         share = await self._traded_share(draft.cluster_id)
@@ -111,9 +110,9 @@ class TradePlanner:
             and replace(one.terms, expires_at=offer.expires_at, salt=offer.salt) == offer
         )
         approval = await self._approval(maker, offer, offer.shares, share, now)
-        return TradePlan(action, approval, next(same, None))
+        return Plan.of(approval, action, done_before=next(same, None))
 
-    async def take(self, taker: Address, offer_id: str, units: int | None) -> TradePlan:
+    async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
         """Trade `units` of an offer; if None, all that is left."""
         offer, now = await self._find(offer_id), await next_block_time(self._client)
         terms, units = offer.terms, offer.left if units is None else units
@@ -133,15 +132,15 @@ class TradePlanner:
         approval = await self._approval(taker, terms, units, share, now)
         if approval is None:
             await self._simulate(action, taker)
-        return TradePlan(action, approval, done_before)
+        return Plan.of(approval, action, done_before=done_before)
 
-    async def cancel(self, maker: Address, offer_id: str) -> TradePlan:
+    async def cancel(self, maker: Address, offer_id: str) -> Plan:
         """Withdraw what is left of an offer."""
         offer = await self._find(offer_id)
         text = f"You cancel offer {short_id(offer.id)}, which has {share_count(offer.left)} left."
         action = self._step(self.market.encode_cancel(offer.terms), text)
         await self._simulate(action, maker)
-        return TradePlan(action)
+        return Plan.of(action)
 
     async def _makers_obstacle(self, offer: ShareOffer) -> str | None:
         maker, cost = offer.maker, offer.quote_usd6(offer.shares)
@@ -163,7 +162,7 @@ class TradePlanner:
 
     async def _approval(
         self, account: Address, offer: ShareOffer, units: int, share: ClusterShare, now: int
-    ) -> TradeStep | None:
+    ) -> Step | None:
         """An account has one allowance for all its trades. It must also cover the open offers."""
         is_seller = offer.is_sale == (account == offer.maker)
         own = [
@@ -182,7 +181,7 @@ class TradePlanner:
         in_words = share_count if is_seller else price
         text = f"First allow the market to move {in_words(total)}"
         text += f", including {in_words(offered)} for your open offers." if offered else "."
-        return TradeStep(token.address, token.encode("approve", self.market.address, total), text)
+        return token.step("approve", self.market.address, total, text=text)
 
     async def _taken_before(self, offer: PostedShareOffer, taker: Address) -> str | None:
         parties = offer.terms.seller_and_buyer(taker)
@@ -211,14 +210,14 @@ class TradePlanner:
             raise TradeRefused("The cluster has no shares yet.", value=cluster_id)
         return ClusterShare(self._client, cluster.share)
 
-    def _step(self, data: bytes, text: str) -> TradeStep:
-        return TradeStep(self.market.address, data, text)
+    def _step(self, data: bytes, text: str) -> Step:
+        return Step(self.market.address, data, text)
 
-    async def _simulate(self, step: TradeStep, sender: Address) -> None:
+    async def _simulate(self, step: Step, sender: Address) -> None:
         try:
             await self._client.call(step.to, step.data, sender=sender, block=NEXT_BLOCK)
         except ContractReverted as refusal:
-            raise TradeRefused(words.describe_revert(refusal), value=sender) from refusal
+            raise TradeRefused(explain(refusal).sentence, value=sender) from refusal
 
 
 def _check_draft(draft: OfferDraft) -> None:
@@ -319,25 +318,6 @@ class _Identified(Protocol):
 
 
 _Offer = TypeVar("_Offer", bound=_Identified)
-
-
-@dataclass(frozen=True, slots=True)
-class TradeStep:
-    """A transaction, and what it does in words."""
-
-    to: Address
-    data: bytes
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class TradePlan:
-    """A transaction, and the approval that must come first. `done_before` says that the account has
-    already done the same."""
-
-    action: TradeStep
-    approval: TradeStep | None = None
-    done_before: str | None = None
 
 
 async def next_block_time(client: ChainClient) -> int:

@@ -18,10 +18,12 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
-from rackstream.chain.views import ClusterStatus
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
+from rackstream.kit.caches import BLOCKS_KEPT, ENTRIES_KEPT, KeyedCache
 from rackstream.types import Address, ClusterId
 
 ID_DIGITS: Final = 20
@@ -198,3 +200,28 @@ def _trade(number: int, event: DecodedEvent, time: int) -> ShareTrade:
         time,
         event.log.tx_hash,
     )
+
+
+class TradeCache:
+    """Offers and trades for pages and the API: each is read once for a block."""
+
+    def __init__(self, platform: Platform) -> None:
+        self.reader = reader = ShareOfferReader(platform.client, platform.deployment)
+        self._offers = KeyedCache[Block, list[CoveredOffer]](
+            lambda block: reader.book(block.number, block.time), BLOCKS_KEPT
+        )
+        self._trades = KeyedCache(self._read_trades, ENTRIES_KEPT)
+
+    async def offers(self, block: Block) -> list[CoveredOffer]:
+        """As `ShareOfferReader.book`."""
+        return await self._offers.get(block)
+
+    async def trades(
+        self, block: Block, cluster_id: int, limit: int, before: int | None = None
+    ) -> list[ShareTrade]:
+        """As `ShareOfferReader.trades`."""
+        return await self._trades.get((block, cluster_id, limit, before))
+
+    async def _read_trades(self, key: tuple[Block, int, int, int | None]) -> list[ShareTrade]:
+        block, cluster_id, limit, before = key
+        return await self.reader.trades(cluster_id, block.number, limit, before)

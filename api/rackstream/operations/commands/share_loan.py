@@ -19,8 +19,8 @@ from rackstream.operations.command_line import (
 )
 
 if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.plans.desk import ShareLoanDesk
-    from rackstream.features.trades.plans import TradePlan
     from rackstream.operations.trading.loan_party import ShareLoanParty
 
 _OWN_LOAN: Final = ("cluster",), ("borrower",)
@@ -107,7 +107,7 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
         _release(party, given)
 
 
-async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> TradePlan:
+async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> Plan:
     from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
     from rackstream.features.trades.plans import DEFAULT_HOURS
 
@@ -154,7 +154,7 @@ async def _plan(desk: ShareLoanDesk, action: str, given: dict[str, Any]) -> Trad
     return await planners[action](desk, loan)
 
 
-def _send(party: ShareLoanParty, plan: TradePlan) -> bool:
+def _send(party: ShareLoanParty, plan: Plan) -> bool:
     """Whether the transaction ended a loan."""
     from rackstream.features.share_loans.messages import describe_outcome
 

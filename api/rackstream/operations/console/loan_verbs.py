@@ -13,8 +13,8 @@ from rich.markup import escape
 from rackstream.chain.client import ChainClient
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.errors import ChainError, NotFound
-from rackstream.financing.call_wording import largest_payment
-from rackstream.financing.loan_reader import LoanReader, LoanReading, LoansReading
+from rackstream.features.loans.messages import largest_payment
+from rackstream.features.loans.reader.loans import LoanReader, LoanReading, LoansReading
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent, utc
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.command_line import open_record

@@ -16,11 +16,11 @@ from ape.exceptions import ContractLogicError
 
 from rackstream.chain import finance_contracts, roles
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.finance_views import Office
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import NotFound, UndecodableAnswer
-from rackstream.financing.call_wording import BLOCKING_MAX_HOLDING, describe_call
-from rackstream.financing.pending_calls import (
+from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.features.offerings.contract import Office
+from rackstream.features.offerings.reader.pending_calls import (
     PendingCall,
     PendingCallReader,
     new_payee_of,

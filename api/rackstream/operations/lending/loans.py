@@ -9,10 +9,11 @@ from typing import Final
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain.finance_contracts import first_block
-from rackstream.chain.finance_views import HoldingRefusal, LendingLimit
 from rackstream.errors import NotFound
-from rackstream.financing.call_wording import BLOCKING_MAX_HOLDING
+from rackstream.features.loans.contract import LendingLimit
+from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING
+from rackstream.features.offerings.contract import first_block
+from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
 from rackstream.operations.deployment.network import newest_time

@@ -6,8 +6,8 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain.finance_contracts import first_block
 from rackstream.chain.views import ClusterStatus
+from rackstream.features.offerings.contract import first_block
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.deployment.system import System

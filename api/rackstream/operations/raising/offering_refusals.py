@@ -10,8 +10,9 @@ from typing import Any, Final
 
 from ape.contracts import ContractInstance
 
-from rackstream.chain.finance_views import HoldingRefusal, OfferingState
 from rackstream.errors import ContractReverted
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, shares, utc
 from rackstream.operations.deployment.network import simulate
 from rackstream.operations.deployment.system import DeploymentError

@@ -9,8 +9,8 @@ from typing import Any
 from ape import chain
 from ape.contracts import ContractInstance
 
-from rackstream.chain.finance_views import OfferingState
-from rackstream.financing.lock_up import describe_lock_up
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.offerings.reader.lock_up import describe_lock_up
 from rackstream.formatting import exact_dollars
 from rackstream.operations.clusters import require_cluster, share_of
 from rackstream.operations.deployment.artifacts import OFFERING

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ape.api import AccountAPI
 
-from rackstream.chain.finance_contracts import first_block
+from rackstream.features.offerings.contract import first_block
 from rackstream.formatting import exact_dollars
 from rackstream.operations.deployment.financing_contracts import offering_of
 from rackstream.operations.deployment.record import Record

@@ -15,10 +15,11 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.chain.finance_views import HoldingRefusal, OfferingState
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ConfigurationError
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.operations import clusters
 from rackstream.operations.cluster_file import ClusterFile

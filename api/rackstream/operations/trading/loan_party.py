@@ -9,10 +9,10 @@ from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.plan import Plan
 from rackstream.errors import NotFound
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
-from rackstream.features.trades.plans import TradePlan
 from rackstream.operations import admission
 from rackstream.operations.deployment.network import newest_time, query_chain
 from rackstream.operations.deployment.record import Record
@@ -39,12 +39,14 @@ class ShareLoanParty:
 
         return query_chain(deployment.chain_id, query, origin=deployment.origin)
 
-    def send(self, plan: TradePlan) -> list[DecodedEvent]:
+    def send(self, plan: Plan) -> list[DecodedEvent]:
         """Send a plan's transactions; returns the events of ShareLoans."""
         logs = send_plan(plan, self._account, self._record.deployment)
 
         async def decode(client: ChainClient) -> list[DecodedEvent]:
-            return ShareLoans(client, plan.action.to).decode_logs(logs)
+            return ShareLoans(client, self._record.deployment.address_of("ShareLoans")).decode_logs(
+                logs
+            )
 
         return query_chain(self._record.chain_id, decode)
 

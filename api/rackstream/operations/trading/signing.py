@@ -10,28 +10,26 @@ from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.plan import Plan, Step
 from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.errors import ChainUnavailable
-from rackstream.features.trades.plans import TradePlan, TradeStep
 from rackstream.operations.command_line import confirm
 from rackstream.operations.deployment.network import query_chain
 
 
-def confirm_plan(plan: TradePlan, *, again: bool, yes: bool) -> None:
+def confirm_plan(plan: Plan, *, again: bool, yes: bool) -> None:
     """Print a plan and ask. Ends the command if it was done before, or the answer is no."""
     if plan.done_before and not again:
         raise click.ClickException(f"{plan.done_before} Add --again to do it once more.")
-    for step in filter(None, (plan.action, plan.approval)):
+    for step in reversed(plan.steps):
         click.echo(step.text)
     confirm("Sign?", yes)
 
 
-def send_plan(plan: TradePlan, account: AccountAPI, deployment: Deployment) -> Sequence[Log]:
+def send_plan(plan: Plan, account: AccountAPI, deployment: Deployment) -> Sequence[Log]:
     """Send a plan's transactions; returns the logs of its action."""
-    if plan.approval is not None:
-        _send(plan.approval, account)
-    tx_hash = _send(plan.action, account)
+    *_, tx_hash = [_send(step, account) for step in plan.steps]
 
     async def logs(client: ChainClient) -> Sequence[Log]:
         receipt = await client.receipt(parse_digest(tx_hash, "transaction"))
@@ -42,7 +40,7 @@ def send_plan(plan: TradePlan, account: AccountAPI, deployment: Deployment) -> S
     return query_chain(deployment.chain_id, logs)
 
 
-def _send(step: TradeStep, account: AccountAPI) -> str:
+def _send(step: Step, account: AccountAPI) -> str:
     transaction = chain.provider.network.ecosystem.create_transaction(
         sender=account.address, receiver=step.to, data=step.data
     )

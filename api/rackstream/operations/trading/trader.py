@@ -8,7 +8,8 @@ from typing import TypeVar
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.features.trades.plans import OfferDraft, TradePlan, TradePlanner
+from rackstream.chain.plan import Plan
+from rackstream.features.trades.plans import OfferDraft, TradePlanner
 from rackstream.operations.deployment.network import query_chain
 from rackstream.operations.deployment.record import Record
 from rackstream.operations.trading.signing import send_plan
@@ -25,16 +26,16 @@ class Trader:
         self._account = account
         self.address = Address(str(account.address))
 
-    def plan_post(self, draft: OfferDraft) -> TradePlan:
+    def plan_post(self, draft: OfferDraft) -> Plan:
         return self._ask(lambda planner: planner.post(self.address, draft))
 
-    def plan_take(self, offer_id: str, units: int | None = None) -> TradePlan:
+    def plan_take(self, offer_id: str, units: int | None = None) -> Plan:
         return self._ask(lambda planner: planner.take(self.address, offer_id, units))
 
-    def plan_cancel(self, offer_id: str) -> TradePlan:
+    def plan_cancel(self, offer_id: str) -> Plan:
         return self._ask(lambda planner: planner.cancel(self.address, offer_id))
 
-    def send(self, plan: TradePlan) -> DecodedEvent:
+    def send(self, plan: Plan) -> DecodedEvent:
         """Send a plan's transactions; returns the market's event."""
         logs = send_plan(plan, self._account, self._deployment)
 

@@ -10,15 +10,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from rackstream.service.web.cluster_models import (
-    Account,
-    BigInteger,
-    Bps,
-    Hash,
-    Meters,
-    Specification,
-)
-from rackstream.service.web.openapi import Model
+from rackstream.schemas import Account, BigInteger, Bps, Hash, Model
+from rackstream.service.web.cluster_models import Meters, Specification
 
 Uint64 = Annotated[
     Annotated[int, Field(ge=0, le=2**53 - 1)] | BigInteger,

@@ -1,22 +1,12 @@
-"""Models that several services' APIs share: values, and what the chain says of a cluster."""
+"""A cluster's specification and meters, as several services' APIs return them."""
 
 from __future__ import annotations
-
-from typing import Annotated
 
 from pydantic import Field
 
 from rackstream.chain.views import ClusterSpec, MeterReading
 from rackstream.domain.signing.codec import to_hex
-from rackstream.service.web.openapi import Model
-
-Hash = Annotated[str, Field(pattern="^0x[0-9a-f]{64}$", examples=["0x" + "5d" * 32])]
-Account = Annotated[
-    str,
-    Field(pattern="^0x[0-9a-fA-F]{40}$", examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"]),
-]
-BigInteger = Annotated[str, Field(pattern="^[0-9]+$")]
-Bps = Annotated[int, Field(ge=0, le=10_000)]
+from rackstream.schemas import BigInteger, Hash, Model
 
 
 class Specification(Model):

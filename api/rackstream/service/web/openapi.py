@@ -6,18 +6,12 @@ from http import HTTPStatus
 from typing import Any
 
 from fastapi import Request
-from pydantic import BaseModel, ConfigDict, Field
-from pydantic.alias_generators import to_camel
+from pydantic import ConfigDict, Field
 from starlette.requests import ClientDisconnect
 
 from rackstream.errors import Malformed, Oversized
+from rackstream.schemas import Model
 from rackstream.service.web.problems import MEDIA_TYPE
-
-
-class Model(BaseModel):
-    """A response model; its JSON fields are in camelCase."""
-
-    model_config = ConfigDict(alias_generator=to_camel, populate_by_name=True, frozen=True)
 
 
 class ProblemModel(Model):

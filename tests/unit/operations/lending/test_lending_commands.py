@@ -19,7 +19,7 @@ from rich.console import Console
 from rackstream.chain import roles
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.errors import ContractReverted, Incoherent, NotFound
-from rackstream.financing.loan_reader import LoansReading
+from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.operations.console import loan_verbs
 from rackstream.operations.console.investor_verbs import InvestorConsole
 from rackstream.operations.deployment.record import Record

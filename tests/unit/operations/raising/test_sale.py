@@ -15,8 +15,8 @@ from ape.api import AccountAPI
 from rich.console import Console
 
 from rackstream.chain import roles
-from rackstream.chain.finance_views import OfferingState
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
+from rackstream.features.offerings.contract import OfferingState
 from rackstream.formatting import utc
 from rackstream.operations import cluster_file, clusters, orders
 from rackstream.operations.cluster_file import ClusterFile

@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
 from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.trades.messages import describe_rule, share_count
-from rackstream.features.trades.plans import (
-    DEFAULT_HOURS,
-    MAX_HOURS,
-    NEXT_BLOCK,
-    TradePlan,
-    TradeStep,
-    find_offer,
-    require_ranges,
-)
+from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
 from rackstream.formatting import UNIT, dollars, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 
@@ -33,7 +27,7 @@ async def plan_borrowing(
     amount_usd6: int,
     units: int | None = None,
     borrower: Address | None = None,
-) -> TradePlan:
+) -> Plan:
     """Borrow, and add `units` to the loan wallet; if None, the fewest that are needed. `borrower`
     is a wallet that the account has replaced.
     """
@@ -54,7 +48,7 @@ async def plan_borrowing(
         # Somebody who repeats an interrupted command must not conclude that it failed.
         text = f"{refusal.message} {done_before or ''}".strip()
         raise ShareLoanRefused(text, value=amount_usd6, limit=refusal.limit) from None
-    return TradePlan(plan.action, plan.approval, done_before)
+    return replace(plan, done_before=done_before)
 
 
 async def _plan_borrowing(
@@ -63,7 +57,7 @@ async def _plan_borrowing(
     loan: ShareLoanId,
     amount_usd6: int,
     units: int | None,
-) -> TradePlan:
+) -> Plan:
     terms = offer.terms
     # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
@@ -80,9 +74,8 @@ async def _plan_borrowing(
     units = await _shares_to_add(desk, offer, loan, share, amount_usd6, units)
     approval = None
     if await share.read("allowance", desk.account, desk.contract.address) < units:
-        data = share.encode("approve", desk.contract.address, units)
         text = f"First allow the loan contract to move {share_count(units)}."
-        approval = TradeStep(share.address, data, text)
+        approval = share.step("approve", desk.contract.address, units, text=text)
     text = words.describe_borrowing(terms, amount_usd6, units, debt)
     text += await _outlook(desk, offer, loan, share, amount_usd6, units)
     arguments = terms, loan.borrower, units, amount_usd6
@@ -151,7 +144,7 @@ async def _shares_to_add(
 
 async def plan_repayment(
     desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
-) -> TradePlan:
+) -> Plan:
     """Repay `amount_usd6`; if None, or if less is owed, all."""
     position = await desk.position(loan)
     debt, stored = position.debt_usd6, position.stored
@@ -179,19 +172,19 @@ async def plan_repayment(
     return await desk.plan(text, "repay", *loan, most, approval=approval, done_before=done_before)
 
 
-async def plan_collection(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+async def plan_collection(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
     text = "The loan wallet’s income pays interest, then principal, then the borrower."
     return await desk.plan(text, "collect", *loan)
 
 
-async def plan_release(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+async def plan_release(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
     text = "The shares in the loan wallet go back to the borrower, with what they have earned."
     return await desk.plan(text, "release", *loan)
 
 
 async def plan_release_to(
     desk: ShareLoanDesk, loan: ShareLoanId, receiver: Address, units: int | None = None
-) -> TradePlan:
+) -> Plan:
     """Send `units` of a repaid loan's shares to somebody else; if None, all."""
     position = await desk.position(loan)
     held = position.shares - position.frozen_shares
@@ -210,7 +203,7 @@ async def plan_release_to(
 
 async def plan_price(
     desk: ShareLoanDesk, loan: ShareLoanId, price_usd6: int, hours: int = DEFAULT_HOURS
-) -> TradePlan:
+) -> Plan:
     """Offer collateral for sale; a price of 0 withdraws it."""
     require_ranges(
         ShareLoanRefused,

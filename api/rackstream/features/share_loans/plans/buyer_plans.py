@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
+from rackstream.chain.plan import Plan
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.messages import describe_rule, share_count
-from rackstream.features.trades.plans import (
-    TradePlan,
-    holding_bounds,
-    nearest_passing,
-    require_ranges,
-)
+from rackstream.features.trades.plans import holding_bounds, nearest_passing, require_ranges
 from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import UINT64_MAX, Address
 
 
-async def plan_lowering(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+async def plan_lowering(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
     return await desk.plan("The auction’s price falls by up to a fifth.", "lower", *loan)
 
 
-async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> TradePlan:
+async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> Plan:
     """Buy `units` of collateral at its present price, or all that is for sale if that is less. A
     refusal names the nearest quantities that pass.
     """

@@ -13,6 +13,8 @@ from rackstream.chain.contracts import (
     Stablecoin,
 )
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.explain import explain
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.errors import ContractReverted, NotFound, UnknownCluster
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
@@ -24,7 +26,7 @@ from rackstream.features.share_loans.reader.positions import (
     ShareLoanReader,
 )
 from rackstream.features.trades.messages import BLOCKED
-from rackstream.features.trades.plans import NEXT_BLOCK, TradePlan, TradeStep, money_obstacle
+from rackstream.features.trades.plans import money_obstacle
 from rackstream.formatting import price
 from rackstream.types import Address, ClusterId
 
@@ -123,7 +125,7 @@ class ShareLoanDesk:
         if reason := await money_obstacle(self.coin, *parties):
             raise ShareLoanRefused(words.BLOCKED if reason == BLOCKED else reason)
 
-    async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> TradeStep | None:
+    async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> Step | None:
         """An account has one allowance for all its loans. It must also cover the open offers.
 
         `margin_usd6` of the amount are for interest that has not accrued yet. Half of that is
@@ -136,21 +138,21 @@ class ShareLoanDesk:
             return None
         text = f"First allow the loan contract to move {price(total)}"
         text += f", including {price(offered)} for your open offers." if offered else "."
-        return TradeStep(coin.address, coin.encode("approve", spender, total), text)
+        return coin.step("approve", spender, total, text=text)
 
     async def plan(
         self,
         text: str,
         function: str,
         *arguments: object,
-        approval: TradeStep | None = None,
+        approval: Step | None = None,
         done_before: str | None = None,
-    ) -> TradePlan:
+    ) -> Plan:
         """The plan of a call. Until its approval is mined, the call is not simulated."""
         if approval is None:
             await self.simulate(function, *arguments)
-        action = TradeStep(self.contract.address, self.contract.encode(function, *arguments), text)
-        return TradePlan(action, approval, done_before)
+        action = self.contract.step(function, *arguments, text=text)
+        return Plan.of(approval, action, done_before=done_before)
 
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()
@@ -164,4 +166,4 @@ class ShareLoanDesk:
             )
         except ContractReverted as refusal:
             if refusal.name not in until:
-                raise ShareLoanRefused(words.describe_revert(refusal), value=self.account) from None
+                raise ShareLoanRefused(explain(refusal).sentence, value=self.account) from None

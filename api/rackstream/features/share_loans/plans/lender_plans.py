@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.plan import Plan
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import (
     START_MULTIPLE,
@@ -14,13 +15,7 @@ from rackstream.features.share_loans.contract import (
 )
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
-from rackstream.features.trades.plans import (
-    DEFAULT_HOURS,
-    MAX_HOURS,
-    TradePlan,
-    find_offer,
-    require_ranges,
-)
+from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import SECONDS_A_DAY, price, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
@@ -40,7 +35,7 @@ class LoanOfferDraft:
     taker: Address | None = None
 
 
-async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> TradePlan:
+async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> Plan:
     """Post an offer that the lender's wallet covers now."""
     require_ranges(
         ShareLoanRefused,
@@ -89,14 +84,14 @@ async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> TradePlan:
     )
 
 
-async def plan_cancel(desk: ShareLoanDesk, offer_id: str) -> TradePlan:
+async def plan_cancel(desk: ShareLoanDesk, offer_id: str) -> Plan:
     """Withdraw what is left of an offer."""
     offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
     text = f"You cancel offer {short_id(offer.id)}, which has {price(offer.left_usd6)} left."
     return await desk.plan(text, "cancel", offer.terms)
 
 
-async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
     """Give notice."""
     position = await desk.position(loan)
     terms, now = position.history.offer.terms, desk.moment.time
@@ -115,14 +110,14 @@ async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
     return await desk.plan(text, "callLoan", *loan)
 
 
-async def plan_call_withdrawal(desk: ShareLoanDesk, loan: ShareLoanId) -> TradePlan:
+async def plan_call_withdrawal(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
     text = "You withdraw the call. A new call would start a new notice."
     return await desk.plan(text, "withdrawCall", *loan)
 
 
 async def plan_forgiveness(
     desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
-) -> TradePlan:
+) -> Plan:
     """Forgive `amount_usd6`; if None, all."""
     position, most = await desk.position(loan), UINT64_MAX if amount_usd6 is None else amount_usd6
     require_ranges(ShareLoanRefused, ("amount", most, 1, UINT64_MAX, price))
@@ -136,14 +131,14 @@ async def plan_forgiveness(
     )
 
 
-async def plan_assignment(desk: ShareLoanDesk, loan: ShareLoanId, lender: Address) -> TradePlan:
+async def plan_assignment(desk: ShareLoanDesk, loan: ShareLoanId, lender: Address) -> Plan:
     """Hand a loan over to another lender."""
     debt = price((await desk.position(loan)).debt_usd6)
     text = f"You give the loan, of which {debt} are owed, to {lender}. This cannot be undone."
     return await desk.plan(text, "assign", *loan, lender)
 
 
-async def plan_owed_payment(desk: ShareLoanDesk, lender: Address) -> TradePlan:
+async def plan_owed_payment(desk: ShareLoanDesk, lender: Address) -> Plan:
     """Pay what the stablecoin refused before."""
     await desk.require_payable(lender)
     owed = price(desk.book.owed_usd6.get(lender, 0))

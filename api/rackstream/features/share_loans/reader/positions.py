@@ -19,6 +19,7 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.share_loans.contract import ShareLoans, StoredShareLoan
@@ -31,7 +32,7 @@ from rackstream.features.share_loans.reader.book import (
     ShareLoanBook,
 )
 from rackstream.features.share_loans.reader.share_value import ShareValueReader
-from rackstream.features.trades.plans import NEXT_BLOCK, next_block_time
+from rackstream.features.trades.plans import next_block_time
 from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.formatting import UNIT
 from rackstream.types import Address

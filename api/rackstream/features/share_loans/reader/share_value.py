@@ -11,8 +11,8 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import RATE_SCALE, Block, Cluster
 from rackstream.domain.revenue.debt_service import hardware_value_down
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.loans.reader.loans import LoanReader
 from rackstream.features.trades.reader import ShareOfferReader, ShareTrade
-from rackstream.financing.loan_reader import LoanReader
 from rackstream.formatting import SECONDS_A_DAY, UNIT
 from rackstream.types import ClusterId, Epoch
 

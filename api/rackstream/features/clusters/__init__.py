@@ -1,0 +1,1 @@
+"""Clusters of GPUs: registration, specification and life cycle."""

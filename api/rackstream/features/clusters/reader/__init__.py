@@ -1,0 +1,1 @@
+"""Reads clusters at a final block, and computes their figures."""

@@ -1,0 +1,360 @@
+"""Reads clusters and accounts from the contracts.
+
+1. `ChainReader.latest` finds the newest final block, once in each `cache_ms`.
+2. The `BlockReader` of that block reads what a page or an answer needs, and nothing else. All
+   figures of a page are therefore from one block, and visitors share them.
+3. What never changes on chain is read once for all blocks: a cluster's share and its name.
+
+To the nodes, 32 calls are one request (`chain.batches`). A cluster takes about ten calls. An
+account takes one for each share that it may hold; `HeldClusters` says which these are.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Coroutine
+from dataclasses import dataclass, replace
+from typing import Any, Final, TypeVar
+
+from rackstream.chain.client import ChainClient, depth_of
+from rackstream.chain.contracts import ClusterRegistry, ClusterShare, MetricsOracle, Waterfall
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import (
+    EARNED_SCALE,
+    AccountState,
+    Block,
+    Cluster,
+    ClusterSpec,
+    MeterReading,
+    StreamState,
+    TrancheState,
+    WaterfallState,
+)
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import ChainTimeout, UnknownCluster
+from rackstream.kit.caches import Cache, KeyedCache, Turns
+from rackstream.types import Address, ClusterId
+
+MAX_SECONDS: Final = 20.0
+"""For reading a cluster or an account, however many requests that takes."""
+
+MAX_ACCOUNTS: Final = 1_000
+"""Accounts kept for one block."""
+
+MAX_CLUSTERS: Final = 10_000
+"""Clusters kept for one block."""
+
+MAX_BLOCKS: Final = 1_000
+"""Headers of earlier blocks that are kept."""
+
+_PARALLEL_CLUSTERS: Final = 32
+_PARALLEL_CALLS: Final = 256
+_ACCOUNTS_AT_A_TIME: Final = 4
+_ACCOUNTS_WAITING: Final = 64
+
+HeldClusters = Callable[[Address, Block], Awaitable[Collection[ClusterId] | None]]
+"""The clusters of whose shares an address has, or ever had, some, up to a block; None if that is
+not known.
+"""
+
+_Result = TypeVar("_Result")
+
+
+@dataclass(frozen=True, slots=True)
+class ShareReading:
+    """A cluster's share. `ends` are its streams: end in stream time, and rate per second."""
+
+    address: Address
+    name: str
+    symbol: str
+    supply: int
+    stream: StreamState
+    ends: tuple[tuple[int, int], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ReportsReading:
+    """A cluster's totals in the oracle, and the state of its reports. `next_epoch` is the first
+    without a report; 0 if the cluster is not measured.
+    """
+
+    meters: MeterReading
+    next_epoch: int
+    is_stale: bool
+    is_disputed: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterReading:
+    """A cluster at a block. `share` is None until it is registered."""
+
+    id: ClusterId
+    registered: Cluster
+    spec: ClusterSpec
+    reports: ReportsReading
+    income: WaterfallState
+    share: ShareReading | None
+
+
+@dataclass(frozen=True, slots=True)
+class HoldingReading:
+    """An account's shares of one cluster, and what they earned."""
+
+    cluster: ClusterReading
+    share: ShareReading
+    account: AccountState
+
+
+class ChainReader:
+    """Reads the contracts of a deployment, `depth` blocks below the newest one.
+
+    `held` finds the clusters in which an account has something; by default, the shares of all
+    clusters are asked.
+    """
+
+    def __init__(
+        self,
+        client: ChainClient,
+        deployment: Deployment,
+        *,
+        depth: int | None,
+        cache_seconds: float,
+        held: HeldClusters | None = None,
+    ) -> None:
+        self._client = client
+        self._contracts = _Contracts(client, deployment)
+        self._deployed_at = max(one.block for one in deployment.contracts.values())
+        self._depth = depth
+        self._held = held
+        self._accounts = Turns(_ACCOUNTS_AT_A_TIME, _ACCOUNTS_WAITING)
+        self._last: BlockReader | None = None
+        self._latest = Cache(self._read_latest, cache_seconds)
+        self._newest = Cache(self._read_newest, 0)
+        self._blocks = KeyedCache(client.block, MAX_BLOCKS)
+
+    async def latest(self) -> BlockReader:
+        """The newest final block. Raises the errors of `ChainClient.request`."""
+        return await self._latest.get()
+
+    async def since(self, block: int) -> BlockReader:
+        """The newest final block, or the newest of all if the final one is before `block`: a
+        visitor's transaction is in it.
+        """
+        reading = await self.latest()
+        # The first reading of the newest block may have begun for another visitor, before `block`.
+        for _ in range(2):
+            if reading.block.number < block:
+                reading = await self._newest.get()
+        return reading
+
+    async def _read_newest(self) -> BlockReader:
+        # `held` knows only final blocks.
+        return await self._read(await self._client.block(), None)
+
+    async def block(self, number: int) -> Block:
+        """An earlier block's header."""
+        return await self._blocks.get(number)
+
+    async def _read_latest(self) -> BlockReader:
+        newest = await self._client.block()
+        number = max(
+            newest.number - await depth_of(self._client, self._depth),
+            min(self._deployed_at, newest.number),
+        )
+        block = newest if number == newest.number else await self._client.block(number)
+        if self._last is not None:
+            if self._last.block == block:
+                return self._last
+            if block.number <= self._last.block.number:
+                # A local chain that was started again, or a node that is behind.
+                self._contracts.forget()
+                self._blocks = KeyedCache(self._client.block, MAX_BLOCKS)
+        self._last = await self._read(block, self._held)
+        return self._last
+
+    async def _read(self, block: Block, held: HeldClusters | None) -> BlockReader:
+        count, reporters, quorum = await asyncio.gather(
+            self._contracts.registry.cluster_count(block=block.number),
+            self._contracts.oracle.reporters(block=block.number),
+            self._contracts.oracle.quorum(block=block.number),
+        )
+        return BlockReader(self._contracts, block, count, reporters, quorum, held, self._accounts)
+
+
+class BlockReader:
+    """Reads the contracts at one final block: each thing when it is first asked for, once for all
+    visitors. All methods raise the errors of `ChainClient.request`.
+    """
+
+    def __init__(
+        self,
+        contracts: _Contracts,
+        block: Block,
+        cluster_count: int,
+        reporters: tuple[Address, ...],
+        quorum: int,
+        held: HeldClusters | None,
+        turns: Turns,
+    ) -> None:
+        self.block = block
+        self.cluster_count = cluster_count
+        self.reporters = reporters
+        self.quorum = quorum
+        self._contracts = contracts
+        self._held = held
+        self._turns = turns
+        self._clusters = KeyedCache(self._read_cluster, MAX_CLUSTERS)
+        self._tranches = KeyedCache(self._read_tranches, MAX_CLUSTERS)
+        self._accounts = KeyedCache(self._read_account, MAX_ACCOUNTS)
+
+    def known(self, cluster_id: int) -> ClusterId:
+        """The id, if there is such a cluster. Raises UnknownCluster."""
+        if not 1 <= cluster_id <= self.cluster_count:
+            raise UnknownCluster(cluster_id)
+        return ClusterId(cluster_id)
+
+    async def cluster(self, cluster_id: int) -> ClusterReading:
+        """A cluster by its id. Raises UnknownCluster."""
+        return await self._clusters.get(self.known(cluster_id))
+
+    async def clusters(self, after: int, limit: int) -> list[ClusterReading]:
+        """The first `limit` clusters with an id above `after`, by id."""
+        last = min(after + limit, self.cluster_count)
+        wanted = map(ClusterId, range(after + 1, last + 1))
+        return await map_concurrently(self._clusters.get, wanted, _PARALLEL_CLUSTERS)
+
+    async def waterfall(self, cluster_id: int) -> tuple[ClusterReading, tuple[TrancheState, ...]]:
+        """A cluster, and its loans by seniority. Raises UnknownCluster."""
+        known = self.known(cluster_id)
+        return await asyncio.gather(self._clusters.get(known), self._tranches.get(known))
+
+    async def holdings(self, owner: Address) -> tuple[HoldingReading, ...]:
+        """The clusters in which an account has shares or has earned income, by id. Raises Busy if
+        too many other accounts are being read.
+        """
+        return await self._accounts.get(owner)
+
+    async def _read_cluster(self, cluster_id: ClusterId) -> ClusterReading:
+        return await _within_time(self._contracts.read_cluster(cluster_id, self.block))
+
+    async def _read_tranches(self, cluster_id: ClusterId) -> tuple[TrancheState, ...]:
+        return await self._contracts.waterfall.tranches(cluster_id, block=self.block.number)
+
+    async def _read_account(self, owner: Address) -> tuple[HoldingReading, ...]:
+        async with self._turns.take():
+            return await _within_time(self._read_holdings(owner))
+
+    async def _read_holdings(self, owner: Address) -> tuple[HoldingReading, ...]:
+        held = None if self._held is None else await self._held(owner, self.block)
+        candidates = sorted(
+            map(ClusterId, range(1, self.cluster_count + 1)) if held is None else held
+        )
+
+        async def account(cluster_id: ClusterId) -> AccountState | None:
+            return await self._contracts.read_account(cluster_id, owner, self.block)
+
+        async def holding(found: tuple[ClusterId, AccountState]) -> HoldingReading:
+            cluster = await self._clusters.get(found[0])
+            assert cluster.share is not None
+            return HoldingReading(cluster, cluster.share, found[1])
+
+        accounts = await map_concurrently(account, candidates, _PARALLEL_CALLS)
+        found = [
+            (cluster_id, one)
+            for cluster_id, one in zip(candidates, accounts, strict=True)
+            if one is not None and (one.balance or one.claimed_usd6 or one.earned >= EARNED_SCALE)
+        ]
+        return tuple(await map_concurrently(holding, found, _PARALLEL_CLUSTERS))
+
+
+class _Contracts:
+    """The contracts of a deployment, and what never changes in them."""
+
+    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+        self.registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self.oracle = MetricsOracle(client, deployment.address_of("MetricsOracle"))
+        self.waterfall = Waterfall(client, deployment.address_of("Waterfall"))
+        self._client = client
+        # With the first block in which they were found.
+        self._shares: dict[ClusterId, tuple[Address, int]] = {}
+        self._names: dict[Address, tuple[str, str]] = {}
+
+    def forget(self) -> None:
+        """Read everything again: it may be another chain."""
+        self._shares, self._names = {}, {}
+
+    async def read_cluster(self, cluster_id: ClusterId, block: Block) -> ClusterReading:
+        at = block.number
+        registered, (spec, _), income, reports, share = await asyncio.gather(
+            self.registry.cluster(cluster_id, block=at),
+            self.registry.spec_at(cluster_id, epoch_at(block.time), block=at),
+            self.waterfall.state(cluster_id, block=at),
+            asyncio.gather(
+                self.oracle.reading(cluster_id, block=at),
+                self.oracle.next_epoch(cluster_id, block=at),
+                self.oracle.is_stale(cluster_id, block=at),
+                self.oracle.is_disputed(cluster_id, block=at),
+            ),
+            self._read_share(cluster_id, at),
+        )
+        return ClusterReading(cluster_id, registered, spec, ReportsReading(*reports), income, share)
+
+    async def read_account(
+        self, cluster_id: ClusterId, owner: Address, block: Block
+    ) -> AccountState | None:
+        """An account's state in a cluster's share; None if there is no share yet."""
+        share = await self._share_of(cluster_id, block.number)
+        return None if share is None else await share.account_state(owner, block=block.number)
+
+    async def _share_of(self, cluster_id: ClusterId, at: int) -> ClusterShare | None:
+        address, since = self._shares.get(cluster_id, (None, 0))
+        if address is None or at < since:
+            address = (await self.registry.cluster(cluster_id, block=at)).share
+            if address is None:
+                return None
+            self._shares[cluster_id] = address, at
+        return ClusterShare(self._client, address)
+
+    async def _read_share(self, cluster_id: ClusterId, at: int) -> ShareReading | None:
+        share = await self._share_of(cluster_id, at)
+        if share is None:
+            return None
+        (name, symbol), supply, stream, ends = await asyncio.gather(
+            self._name_of(share, at),
+            share.total_supply(block=at),
+            share.stream_state(block=at),
+            share.stream_ends(block=at),
+        )
+        return ShareReading(share.address, name, symbol, supply, stream, ends)
+
+    async def _name_of(self, share: ClusterShare, at: int) -> tuple[str, str]:
+        known = self._names.get(share.address)
+        if known is None:
+            name, symbol = await asyncio.gather(share.name(block=at), share.symbol(block=at))
+            known = self._names[share.address] = name, symbol
+        return known
+
+
+async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
+    """Its result. Raises ChainTimeout after MAX_SECONDS."""
+    try:
+        async with asyncio.timeout(MAX_SECONDS):
+            return await reading
+    except TimeoutError:
+        raise ChainTimeout("eth_call", MAX_SECONDS) from None
+
+
+def news_of_cluster(reading: ClusterReading) -> ClusterReading:
+    """The reading without what changes from second to second."""
+    share = reading.share and _news_of_share(reading.share)
+    return replace(reading, income=replace(reading.income, operator_shortfall=0), share=share)
+
+
+def news_of_holding(reading: HoldingReading) -> object:
+    """What can change in an account: not its growing income, and nothing of its cluster's GPUs."""
+    return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
+
+
+def _news_of_share(share: ShareReading) -> ShareReading:
+    return replace(share, stream=replace(share.stream, index=0, index_remainder=0, unstreamed=0))

@@ -1,0 +1,201 @@
+"""The figures on the pages, computed from readings. Amounts are in 10⁻⁶ dollars."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from fractions import Fraction
+from functools import cached_property
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from rackstream.chain.views import (
+    EARNED_SCALE,
+    RATE_SCALE,
+    ClusterStatus,
+    WaterfallState,
+)
+from rackstream.domain.revenue.revenue_audit import is_billing_known
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.features.clusters.reader.blocks import (
+    BlockReader,
+    ClusterReading,
+    ShareReading,
+)
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import Epoch
+
+_CENT: Final = 10_000
+
+
+class Rate(NamedTuple):
+    """Income from a Unix second on, in 10⁻⁶ dollars a second."""
+
+    since: int
+    usd6: Fraction
+
+
+@dataclass(frozen=True, slots=True)
+class GrowingAmount:
+    """An amount at the first rate's second, and how it grows until the last known income ends."""
+
+    usd6: int
+    rates: tuple[Rate, ...]
+
+    @property
+    def a_second(self) -> Fraction:
+        return self.rates[0].usd6
+
+    @property
+    def a_day(self) -> int:
+        """For 24 hours at the present rate, rounded down."""
+        return int(self.a_second * SECONDS_A_DAY)
+
+    @property
+    def to_come(self) -> int:
+        """What will still be added, rounded down."""
+        return int(
+            sum((until - since) * usd6 for (since, usd6), (until, _) in pairwise(self.rates))
+        )
+
+    @property
+    def ends_at(self) -> int:
+        """The Unix second from which it no longer grows."""
+        return self.rates[-1].since
+
+    def rate_at(self, second: int) -> Fraction:
+        return next(rate.usd6 for rate in reversed(self.rates) if rate.since <= second)
+
+
+def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
+    """The income of all holders together, from `now` on. The last rate is 0."""
+    if not share.ends or not share.supply:
+        return (Rate(now, Fraction()),)
+    # The ends are in stream time, which stands still while nobody holds shares. What is still to
+    # stream shows how much of it is left: unstreamed = Σ rate × (end − now).
+    rate = sum(one for _, one in share.ends)
+    unstreamed = share.stream.unstreamed * RATE_SCALE // EARNED_SCALE
+    stream_now = (sum(end * one for end, one in share.ends) - unstreamed) // rate
+    rates = [Rate(now, Fraction(rate, RATE_SCALE))]
+    for end, ending in share.ends:
+        rate -= ending
+        rates.append(Rate(now + end - stream_now, Fraction(rate, RATE_SCALE)))
+    return tuple(rates)
+
+
+def paid_to_holders(share: ShareReading, now: int) -> GrowingAmount:
+    """What has streamed to a cluster's holders since its start."""
+    stream = share.stream
+    streamed = stream.funded_usd6 * EARNED_SCALE - stream.unstreamed - stream.funding_remainder
+    return GrowingAmount(streamed // EARNED_SCALE, stream_rates(share, now))
+
+
+@dataclass(frozen=True, slots=True)
+class IncomeSplit:
+    """What a cluster's income was assigned to, in the order in which it is taken."""
+
+    operator: int
+    lenders: int
+    reserve: int
+    holders: int
+
+    @property
+    def parts(self) -> Mapping[str, int]:
+        """By name; without lenders if nothing went to any."""
+        lenders = {"lenders": self.lenders} if self.lenders else {}
+        return {
+            "operator": self.operator,
+            **lenders,
+            "reserve": self.reserve,
+            "holders": self.holders,
+        }
+
+    @property
+    def total(self) -> int:
+        return sum(self.parts.values())
+
+    @property
+    def rounded(self) -> Mapping[str, int]:
+        """The parts in whole cents, which add up to the total rounded down."""
+        cents = apportion(self.total // _CENT, self.parts.values())
+        return {name: one * _CENT for name, one in zip(self.parts, cents, strict=True)}
+
+    @property
+    def mills(self) -> Mapping[str, int]:
+        """Of each dollar, in tenths of a cent, which add up to a dollar."""
+        return dict(zip(self.parts, apportion(1_000, self.parts.values()), strict=True))
+
+
+def split_of(income: WaterfallState) -> IncomeSplit:
+    """How all income that was distributed so far is split."""
+    return IncomeSplit(
+        income.operator_assigned,
+        income.tranches_assigned,
+        income.reserve_assigned,
+        income.holders_assigned,
+    )
+
+
+def apportion(whole: int, parts: Iterable[int]) -> list[int]:
+    """Divide `whole` in proportion to `parts`, by the largest remainder; zeros if they are zero."""
+    parts = list(parts)
+    everything = sum(parts)
+    if not everything:
+        return [0] * len(parts)
+    shares = [whole * part // everything for part in parts]
+    by_remainder = sorted(range(len(parts)), key=lambda i: -(whole * parts[i] % everything))
+    for i in by_remainder[: whole - sum(shares)]:
+        shares[i] += 1
+    return shares
+
+
+@dataclass(frozen=True)
+class ClusterPage:
+    """What the pages show of a cluster, in addition to its reading."""
+
+    reading: ClusterReading
+    now: int
+
+    @property
+    def name(self) -> str:
+        share = self.reading.share
+        return (share.name if share else "") or f"Cluster {self.reading.id}"
+
+    @property
+    def is_earning(self) -> bool:
+        """Whether it went live, so that there can be income and reports."""
+        return self.reading.registered.status >= ClusterStatus.LIVE
+
+    @cached_property
+    def paid(self) -> GrowingAmount | None:
+        share = self.reading.share
+        return None if share is None else paid_to_holders(share, self.now)
+
+    @property
+    def is_billing_known(self) -> bool:
+        meters = self.reading.reports.meters
+        return is_billing_known(
+            meters.contracted_gpu_seconds, meters.billable_gpu_seconds, self.reading.income.received
+        )
+
+    @cached_property
+    def split(self) -> IncomeSplit:
+        return split_of(self.reading.income)
+
+    @property
+    def measured_until(self) -> int | None:
+        """The end of the last final hour; None before the first."""
+        epoch = self.reading.reports.meters.epoch
+        return epoch_end(Epoch(epoch)) if epoch else None
+
+    @property
+    def waiting_hours(self) -> int:
+        """Hours with a report that is not final yet."""
+        reports = self.reading.reports
+        before = reports.meters.epoch or self.reading.registered.first_epoch - 1
+        return max(0, reports.next_epoch - 1 - before)
+
+
+async def cluster_page(reading: BlockReader, cluster_id: int) -> ClusterPage:
+    """Raises UnknownCluster."""
+    return ClusterPage(await reading.cluster(cluster_id), reading.block.time)

@@ -1,0 +1,89 @@
+"""The list of clusters, and their REST routes."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from pathlib import Path
+from typing import Annotated, Final
+
+from fastapi import Query, Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, news_of_cluster
+from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.clusters.schemas import (
+    ClusterAnswer,
+    ListedClusters,
+    cluster_answer,
+    clusters_answer,
+)
+from rackstream.kit.web.api import (
+    MAX_PAGE,
+    ClusterIdPath,
+    LastEventId,
+    answer,
+)
+from rackstream.kit.web.event_streams import EventStreams, FollowedState
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import parse_id, site_of
+from rackstream.types import UINT32_MAX
+
+CLUSTERS_A_PAGE: Final = 50
+
+routes: Final = Routes(Path(__file__).parent, "clusters")
+
+
+@routes.page("/")
+async def clusters_page(request: Request, after: str = "0") -> Response:
+    """The first clusters with an id above `after`, and the way to the others."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    first = parse_id(after)
+    if first and first >= reading.cluster_count:
+        raise HTTPException(HTTPStatus.NOT_FOUND)
+    clusters = [
+        ClusterPage(one, reading.block.time)
+        for one in await reading.clusters(first, CLUSTERS_A_PAGE)
+    ]
+    return site.page(
+        "clusters.html",
+        reading=reading,
+        clusters=clusters,
+        before=max(first - CLUSTERS_A_PAGE, 0) if first else None,
+        after=first + len(clusters) if first + len(clusters) < reading.cluster_count else None,
+    )
+
+
+@routes.api("/v1/clusters", ListedClusters, "List clusters", 422, 502, 503)
+async def get_clusters(
+    request: Request,
+    after: Annotated[
+        int, Query(ge=0, le=UINT32_MAX, description="`next` of the page before this one.")
+    ] = 0,
+    limit: Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of clusters.")] = 50,
+) -> Response:
+    """Sorted by id. New clusters appear at the end, so that no page changes its clusters."""
+    reading = await site_of(request).get(ChainReader).latest()
+    found = await reading.clusters(after, limit)
+    return answer(request, clusters_answer(reading.block, reading.cluster_count, after, found))
+
+
+@routes.api("/v1/clusters/{id}", ClusterAnswer, "One cluster", 404, 422, 502, 503)
+async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> Response:
+    """Income of its holders, what the GPUs did, and the specification."""
+    reading = await site_of(request).get(ChainReader).latest()
+    return answer(request, cluster_answer(reading.block, await reading.cluster(cluster_id)))
+
+
+@routes.events("/v1/clusters/{id}/events", "Follow a cluster", 404, 422, 502, 503)
+async def get_cluster_events(
+    request: Request, cluster_id: ClusterIdPath, last_event_id: LastEventId = ""
+) -> Response:
+    """Server-sent events. The data of each is the answer of `/v1/clusters/{id}`: the first at once,
+    then after each final block that changes more than amounts that grow at the known rates."""
+
+    async def read(reading: BlockReader) -> FollowedState:
+        cluster = await reading.cluster(cluster_id)
+        return FollowedState(cluster_answer(reading.block, cluster), news_of_cluster(cluster))
+
+    return await site_of(request).get(EventStreams).follow(read, last_event_id)

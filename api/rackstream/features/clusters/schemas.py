@@ -1,0 +1,143 @@
+"""JSON models of clusters, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from pydantic import Field
+
+from rackstream.chain.views import Block
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.clusters.reader.figures import ClusterPage, Rate
+from rackstream.schemas import (
+    Account,
+    AnswerBlock,
+    BigInteger,
+    Bps,
+    Model,
+    answer_block,
+)
+from rackstream.service.web.cluster_models import Meters, Specification, meters, specification
+from rackstream.types import BPS
+
+_USD18: int = 10**12
+"""10⁻¹⁸ dollars in 10⁻⁶ dollars."""
+
+
+class IncomeRate(Model):
+    """Income from `from` on, until the next entry's."""
+
+    from_: int = Field(alias="from", description="Unix seconds.")
+    usd18_per_second: BigInteger = Field(description="In 10⁻¹⁸ dollars, rounded down.")
+
+
+class ListedCluster(Model):
+    cluster_id: int
+    name: str | None = Field(description="The share's name; null until it is registered.")
+    symbol: str | None
+    share: Account | None = Field(description="Address of the cluster's ClusterShare.")
+    status: str = Field(
+        description="proposed, funding, live, suspended or retired.", examples=["live"]
+    )
+    gpu_model: str = Field(examples=["H100-SXM5-80GB"])
+    region: str = Field(examples=["eu-north-1"])
+    gpu_count: int
+    received_usd6: BigInteger = Field(description="Paid by customers since the start.")
+    streamed_usd6: BigInteger = Field(description="Of that, streamed to the holders so far.")
+    rates: list[IncomeRate] = Field(
+        description="What streams to all holders together, from the block on. The last rate is 0."
+    )
+    availability_bps: Bps | None = Field(
+        description="available / contracted GPU-seconds since it went live; null before the first"
+        " final hour."
+    )
+    billable_bps: Bps | None = Field(
+        description="billable / contracted; also null if agents do not report billable time."
+    )
+    is_stale: bool = Field(description="Whether the figures of the GPUs are too old or disputed.")
+    is_disputed: bool
+
+
+class ListedClusters(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of clusters on chain.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    clusters: list[ListedCluster]
+
+
+class ClusterAnswer(ListedCluster):
+    block: AnswerBlock
+    authorised_units: BigInteger = Field(description="In 10⁻⁶ share.")
+    supply_units: BigInteger = Field(description="Issued, in 10⁻⁶ share.")
+    first_epoch: int = Field(description="First epoch that is measured; 0 before it is live.")
+    retired_epoch: int = Field(description="Last epoch that is measured; 0 until it is retired.")
+    specification: Specification
+    meters: Meters
+
+
+def clusters_answer(
+    block: Block, count: int, after: int, found: Sequence[ClusterReading]
+) -> ListedClusters:
+    """A page of clusters, of which there are `count`."""
+    last = found[-1].id if found else after
+    return ListedClusters(
+        block=answer_block(block),
+        total=count,
+        next=last if last < count else None,
+        clusters=[
+            ListedCluster.model_validate(_listed(ClusterPage(one, block.time))) for one in found
+        ],
+    )
+
+
+def cluster_answer(block: Block, reading: ClusterReading) -> ClusterAnswer:
+    registered, reports = reading.registered, reading.reports
+    return ClusterAnswer.model_validate(
+        _listed(ClusterPage(reading, block.time))
+        | {
+            "block": answer_block(block),
+            "authorised_units": str(registered.authorised_shares),
+            "supply_units": str(reading.share.supply if reading.share else 0),
+            "first_epoch": registered.first_epoch,
+            "retired_epoch": registered.last_epoch,
+            "specification": specification(reading.spec),
+            "meters": meters(
+                reports.meters, is_stale=reports.is_stale, is_disputed=reports.is_disputed
+            ),
+        }
+    )
+
+
+def _listed(page: ClusterPage) -> dict[str, object]:
+    """The fields of `schemas.ListedCluster`."""
+    reading, share, paid = page.reading, page.reading.share, page.paid
+    measured = reading.reports.meters
+    contracted = measured.contracted_gpu_seconds if page.measured_until else 0
+
+    def part(gpu_seconds: int) -> int | None:
+        return gpu_seconds * BPS // contracted if contracted else None
+
+    return {
+        "cluster_id": reading.id,
+        "name": share and share.name,
+        "symbol": share and share.symbol,
+        "share": reading.registered.share,
+        "status": reading.registered.status.name.lower(),
+        "gpu_model": reading.spec.gpu_model,
+        "region": reading.spec.region,
+        "gpu_count": reading.spec.gpu_count,
+        "received_usd6": str(reading.income.received),
+        "streamed_usd6": str(paid.usd6 if paid else 0),
+        "rates": income_rates(paid.rates if paid else ()),
+        "availability_bps": part(measured.available_gpu_seconds),
+        "billable_bps": part(measured.billable_gpu_seconds) if page.is_billing_known else None,
+        "is_stale": reading.reports.is_stale,
+        "is_disputed": reading.reports.is_disputed,
+    }
+
+
+def income_rates(rates: Iterable[Rate]) -> list[IncomeRate]:
+    return [
+        IncomeRate.model_validate({"from": since, "usd18_per_second": str(int(usd6 * _USD18))})
+        for since, usd6 in rates
+    ]

@@ -1,0 +1,1 @@
+"""A cluster's income, from payment to claim."""

@@ -1,0 +1,208 @@
+"""Pages, wallet routes and REST routes of income: waterfalls, portfolios, claims."""
+
+from __future__ import annotations
+
+from datetime import UTC, date, datetime
+from pathlib import Path
+from typing import Annotated, Final
+
+from fastapi import Query, Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import (
+    InvalidInput,
+    Malformed,
+)
+from rackstream.features.clusters.reader.blocks import (
+    BlockReader,
+    ChainReader,
+    news_of_holding,
+)
+from rackstream.features.income.plans import describe_outcome, plan_claim, plan_payee, shares_of
+from rackstream.features.income.reader import portfolio_page
+from rackstream.features.income.schemas import (
+    IncomeAnswer,
+    PaymentsAnswer,
+    PortfolioAnswer,
+    WaterfallAnswer,
+    income_answer,
+    payments_answer,
+    portfolio_answer,
+    waterfall_answer,
+)
+from rackstream.index.queries import MAX_DAYS, EventPosition
+from rackstream.kit.web.api import (
+    AddressPath,
+    ClusterIdPath,
+    CursorQuery,
+    LastEventId,
+    LimitQuery,
+    answer,
+)
+from rackstream.kit.web.event_streams import EventStreams, FollowedState
+from rackstream.kit.web.index import index_for_api, index_for_page
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import site_of
+from rackstream.kit.web.wallet import next_step, outcome_of, parse_clusters
+
+PAYMENTS_A_PAGE: Final = 100
+
+
+_FIRST_DAY: Final = date(2020, 1, 1)
+
+routes: Final = Routes(Path(__file__).parent, "portfolios")
+
+
+@routes.wallet("/claim")
+async def get_claim(request: Request, address: str, clusters: str) -> Response:
+    """The transaction that claims an account's income in these clusters."""
+    platform = site_of(request).platform
+    owner = parse_address(address, "address")
+    return next_step(await plan_claim(platform, owner, parse_clusters(clusters)))
+
+
+@routes.wallet("/payee")
+async def get_payee(request: Request, address: str, clusters: str, payee: str) -> Response:
+    """The transaction that changes where an account's claims in a cluster are paid to."""
+    platform = site_of(request).platform
+    owner, to = parse_address(address, "address"), parse_address(payee.strip(), "payee")
+    return next_step(await plan_payee(platform, owner, parse_clusters(clusters)[0], to))
+
+
+@routes.wallet("/transaction/{tx_hash}")
+async def get_transaction(request: Request, address: str, tx_hash: str, clusters: str) -> Response:
+    """What a transaction did; an empty object while it is not mined."""
+    platform = site_of(request).platform
+    owner = parse_address(address, "address")
+    shares = await shares_of(platform, parse_clusters(clusters))
+    return await outcome_of(
+        request, tx_hash, lambda logs: describe_outcome(platform, owner, logs, shares)
+    )
+
+
+@routes.page("/portfolio/{address}/payments")
+async def payments_page(request: Request, address: str, before: str | None = None) -> Response:
+    """What was paid out to an account, newest first."""
+    queries = index_for_page(site_of(request))
+    site = site_of(request)
+    owner = parse_address(address, "address")
+    try:
+        place = None if before is None else EventPosition.parse(before)
+    except Malformed:
+        raise HTTPException(404) from None
+    block = (await queries.position()).number
+    found = await queries.payments(
+        owner, before=place or EventPosition(block + 1, 0), limit=PAYMENTS_A_PAGE + 1
+    )
+    payments = found[:PAYMENTS_A_PAGE]
+    earlier = payments[-1].position if len(found) > PAYMENTS_A_PAGE else None
+    return site.page(
+        "payments.html", index_block=block, owner=owner, payments=payments, earlier=earlier
+    )
+
+
+@routes.api(
+    "/v1/clusters/{id}/waterfall",
+    WaterfallAnswer,
+    "How a cluster's income was and is split",
+    404,
+    422,
+    502,
+    503,
+)
+async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response:
+    """Totals since the start, in the order in which the levels are paid."""
+    reading = await site_of(request).get(ChainReader).latest()
+    cluster, tranches = await reading.waterfall(cluster_id)
+    return answer(request, waterfall_answer(reading.block, cluster, tranches))
+
+
+@routes.api(
+    "/v1/portfolio/{address}",
+    PortfolioAnswer,
+    "What an address holds and earns",
+    400,
+    422,
+    502,
+    503,
+)
+async def get_portfolio(request: Request, address: AddressPath) -> Response:
+    """An address without shares has no holdings."""
+    owner = parse_address(address, "address")
+    reading = await site_of(request).get(ChainReader).latest()
+    page = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
+    return answer(request, portfolio_answer(reading.block, page))
+
+
+@routes.events("/v1/portfolio/{address}/events", "Follow a portfolio", 400, 422, 502, 503)
+async def get_portfolio_events(
+    request: Request, address: AddressPath, last_event_id: LastEventId = ""
+) -> Response:
+    """Server-sent events. The data of each is the answer of `/v1/portfolio/{address}`: the first at
+    once, then after each final block that changes more than amounts that grow at the known rates:
+    new income, a claim, a transfer, a pledge, an order."""
+    owner = parse_address(address, "address")
+
+    async def read(reading: BlockReader) -> FollowedState:
+        holdings = await reading.holdings(owner)
+        page = portfolio_page(owner, holdings, reading.block.time)
+        answered = portfolio_answer(reading.block, page)
+        return FollowedState(answered, [news_of_holding(one) for one in holdings])
+
+    return await site_of(request).get(EventStreams).follow(read, last_event_id)
+
+
+@routes.api(
+    "/v1/portfolio/{address}/payments",
+    PaymentsAnswer,
+    "What was paid out to an address",
+    400,
+    404,
+    422,
+    503,
+)
+async def get_payments(
+    request: Request, address: AddressPath, after: CursorQuery = None, limit: LimitQuery = 50
+) -> Response:
+    """Newest first. New payments appear before the first page."""
+    owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
+    position = await queries.position()
+    before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
+    found = await queries.payments(owner, before=before, limit=limit + 1)
+    return answer(request, payments_answer(position, owner, found, limit))
+
+
+@routes.api(
+    "/v1/portfolio/{address}/income",
+    IncomeAnswer,
+    "What an address earned on each day",
+    400,
+    404,
+    422,
+    503,
+)
+async def get_income(
+    request: Request,
+    address: AddressPath,
+    days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="Number of days.")] = 30,
+    last: Annotated[
+        date | None, Query(description="The last of them. Default: the present one.")
+    ] = None,
+) -> Response:
+    """Days are those of UTC. The present day's income is that until the block."""
+    owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
+    position = await queries.position()
+    _check_day(last, position.time)
+    found = await queries.account_days(owner, days, last, until=position)
+    return answer(request, income_answer(position, owner, found))
+
+
+def _check_day(last: date | None, now: int) -> None:
+    present = datetime.fromtimestamp(now, UTC).date()
+    if last is not None and not _FIRST_DAY <= last <= present:
+        raise InvalidInput(
+            f"last is {last}, must be {_FIRST_DAY} to {present}",
+            value=str(last),
+            limit=[str(_FIRST_DAY), str(present)],
+        )

@@ -1,0 +1,278 @@
+"""JSON models of waterfalls and portfolios, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import date
+from typing import TYPE_CHECKING, Literal
+
+from pydantic import Field
+
+from rackstream.chain.views import Block, TrancheState
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.clusters.schemas import (
+    IncomeRate,
+    income_rates,
+)
+from rackstream.features.income.reader import HoldingRow, PortfolioPage
+from rackstream.schemas import (
+    Account,
+    AnswerBlock,
+    BigInteger,
+    BlockHeader,
+    Bps,
+    Hash,
+    Model,
+    answer_block,
+)
+from rackstream.types import Address
+
+if TYPE_CHECKING:
+    from rackstream.index.queries import AccountDay, IncomePayment
+
+
+class OperatorLevel(Model):
+    """Energy and other running costs."""
+
+    assigned_usd6: BigInteger = Field(description="Set aside so far.")
+    earned_usd6: BigInteger = Field(description="Of that, cost of hours that are final.")
+    escrowed_usd6: BigInteger = Field(description="Of that, held back until hours are final.")
+    paid_usd6: BigInteger
+    shortfall_usd6: BigInteger = Field(
+        description="Running cost up to the block that no income covers yet. The next income pays"
+        " it first."
+    )
+
+
+class TrancheLevel(Model):
+    """A loan to the cluster."""
+
+    tranche: Account
+    assigned_usd6: BigInteger
+    paid_usd6: BigInteger
+
+
+class ReserveLevel(Model):
+    """Savings to replace GPUs."""
+
+    assigned_usd6: BigInteger
+    drawn_usd6: BigInteger
+    share_bps: Bps = Field(description="Its part of what the levels above leave.")
+    target_usd6: BigInteger = Field(description="It takes no more once it has this much.")
+
+
+class HoldersLevel(Model):
+    """The rest."""
+
+    assigned_usd6: BigInteger
+    streamed_usd6: BigInteger = Field(description="Of that, passed on to the share's stream.")
+
+
+class WaterfallAnswer(Model):
+    """How a cluster's income was and is split. The levels are paid in this order: operator,
+    tranches, reserve, holders. `receivedUsd6` = `undistributedUsd6` + all `assignedUsd6`.
+    """
+
+    block: AnswerBlock
+    cluster_id: int
+    received_usd6: BigInteger
+    undistributed_usd6: BigInteger = Field(description="Received since the last distribution.")
+    operator: OperatorLevel
+    tranches: list[TrancheLevel] = Field(description="By seniority.")
+    reserve: ReserveLevel
+    holders: HoldersLevel
+
+
+class PortfolioShare(Model):
+    """An address's shares of one cluster."""
+
+    cluster_id: int
+    name: str
+    symbol: str
+    share: Account = Field(description="Address of the cluster's ClusterShare.")
+    units: BigInteger = Field(description="Shares, in 10⁻⁶ share.")
+    supply_units: BigInteger = Field(description="Shares of all holders.")
+    pledged_units: BigInteger
+    assigned_units: BigInteger = Field(
+        description="Of the pledged ones, those whose income goes to somebody else."
+    )
+    frozen_units: BigInteger = Field(description="By order; can be more than `units`.")
+    is_frozen: bool = Field(description="Whether an order also holds the income.")
+    claimable_usd6: BigInteger = Field(description="What a claim would pay; 0 if `isFrozen`.")
+    held_usd6: BigInteger = Field(description="Income that cannot be claimed while `isFrozen`.")
+    claimed_usd6: BigInteger
+    earned_usd6: BigInteger = Field(description="The sum of these three.")
+    payee: Account = Field(description="Where claims are paid to.")
+    rates: list[IncomeRate] = Field(
+        description="How `earnedUsd6` grows from the block on, also while `isFrozen`. The last rate"
+        " is 0."
+    )
+
+
+class PortfolioAnswer(Model):
+    """What an address holds and earns. Income that others have assigned to it is not included."""
+
+    block: AnswerBlock
+    owner: Account
+    claimable_usd6: BigInteger
+    held_usd6: BigInteger
+    claimed_usd6: BigInteger
+    earned_usd6: BigInteger
+    rates: list[IncomeRate] = Field(
+        description="How `claimableUsd6` grows from the block on: without frozen income."
+    )
+    holdings: list[PortfolioShare] = Field(
+        description="The clusters in which it has shares or has earned income, by id."
+    )
+
+
+class PaidIncome(Model):
+    cluster_id: int
+    kind: Literal["income", "assigned", "capital"] = Field(
+        description="income of the address's shares; income that others assigned to it; capital of"
+        " a retired cluster."
+    )
+    amount_usd6: BigInteger
+    account: Account = Field(
+        description="Whose income it was. Not `owner` if `owner` replaced this lost wallet."
+    )
+    paid_to: Account
+    paid_at: int = Field(description="Unix seconds.")
+    transaction: Hash
+
+
+class PaymentsAnswer(Model):
+    block: AnswerBlock
+    owner: Account
+    next: str | None = Field(description="`after` of the next page; null on the last one.")
+    payments: list[PaidIncome] = Field(description="Newest first.")
+
+
+class IncomeDay(Model):
+    day: date = Field(description="UTC.")
+    cluster_id: int
+    shares_usd6: BigInteger = Field(description="Earned by the address's own shares.")
+    assigned_usd6: BigInteger = Field(description="Income that others have assigned to it.")
+
+
+class IncomeAnswer(Model):
+    block: AnswerBlock
+    owner: Account
+    days: list[IncomeDay] = Field(
+        description="By day and cluster; days without income are missing."
+    )
+
+
+def waterfall_answer(
+    block: Block, reading: ClusterReading, tranches: Iterable[TrancheState]
+) -> WaterfallAnswer:
+    income, spec = reading.income, reading.spec
+    return WaterfallAnswer(
+        block=answer_block(block),
+        cluster_id=reading.id,
+        received_usd6=str(income.received),
+        undistributed_usd6=str(income.undistributed),
+        operator=OperatorLevel(
+            assigned_usd6=str(income.operator_assigned),
+            earned_usd6=str(income.operator_earned),
+            escrowed_usd6=str(income.escrowed),
+            paid_usd6=str(income.operator_paid),
+            shortfall_usd6=str(income.operator_shortfall),
+        ),
+        tranches=[
+            TrancheLevel(
+                tranche=one.address,
+                assigned_usd6=str(one.assigned_usd6),
+                paid_usd6=str(one.paid_usd6),
+            )
+            for one in tranches
+        ],
+        reserve=ReserveLevel(
+            assigned_usd6=str(income.reserve_assigned),
+            drawn_usd6=str(income.reserve_drawn),
+            share_bps=spec.reserve_share_bps,
+            target_usd6=str(spec.reserve_target_usd6),
+        ),
+        holders=HoldersLevel(
+            assigned_usd6=str(income.holders_assigned),
+            streamed_usd6=str(income.holders_streamed),
+        ),
+    )
+
+
+def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
+    return PortfolioAnswer(
+        block=answer_block(block),
+        owner=page.owner,
+        claimable_usd6=str(page.claimable.usd6),
+        held_usd6=str(page.held),
+        claimed_usd6=str(sum(row.account.claimed_usd6 for row in page.rows)),
+        earned_usd6=str(sum(row.earned for row in page.rows)),
+        rates=income_rates(page.claimable.rates),
+        holdings=[_holding(row) for row in page.rows],
+    )
+
+
+def payments_answer(
+    block: BlockHeader, owner: Address, found: Sequence[IncomePayment], limit: int
+) -> PaymentsAnswer:
+    """At most `limit` payments; `found` has one more if there are others."""
+    shown = found[:limit]
+    return PaymentsAnswer(
+        block=answer_block(block),
+        owner=owner,
+        next=str(shown[-1].position) if len(found) > limit else None,
+        payments=[
+            PaidIncome.model_validate(
+                {
+                    "cluster_id": one.cluster_id,
+                    "kind": one.kind,
+                    "amount_usd6": str(one.amount_usd6),
+                    "account": one.account,
+                    "paid_to": one.paid_to,
+                    "paid_at": one.time,
+                    "transaction": to_hex(one.tx_hash),
+                }
+            )
+            for one in shown
+        ],
+    )
+
+
+def income_answer(block: BlockHeader, owner: Address, days: Iterable[AccountDay]) -> IncomeAnswer:
+    return IncomeAnswer(
+        block=answer_block(block),
+        owner=owner,
+        days=[
+            IncomeDay(
+                day=one.day,
+                cluster_id=one.cluster_id,
+                shares_usd6=str(one.shares_usd6),
+                assigned_usd6=str(one.assigned_usd6),
+            )
+            for one in days
+        ],
+    )
+
+
+def _holding(row: HoldingRow) -> PortfolioShare:
+    account, share = row.account, row.share
+    return PortfolioShare(
+        cluster_id=row.cluster.reading.id,
+        name=share.name,
+        symbol=share.symbol,
+        share=share.address,
+        units=str(account.balance),
+        supply_units=str(share.supply),
+        pledged_units=str(account.encumbered),
+        assigned_units=str(account.assigned),
+        frozen_units=str(account.frozen),
+        is_frozen=row.is_frozen,
+        claimable_usd6=str(row.ready.usd6),
+        held_usd6=str(row.claimable.usd6 - row.ready.usd6),
+        claimed_usd6=str(account.claimed_usd6),
+        earned_usd6=str(row.earned),
+        payee=account.payee,
+        rates=income_rates(row.claimable.rates),
+    )

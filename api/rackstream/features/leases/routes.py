@@ -1,0 +1,127 @@
+"""The page of a lease, and the REST routes of leases and their prices."""
+
+from __future__ import annotations
+
+import pathlib
+from typing import Annotated, Final
+
+from fastapi import Path, Query, Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.domain.signing.codec import parse_address
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.leases.reader.price_index import (
+    MIN_LEASES,
+    MIN_LESSEES,
+    WINDOW_DAYS,
+    gpu_prices,
+)
+from rackstream.features.leases.schemas import (
+    HeldLeasesAnswer,
+    LeaseAnswer,
+    PriceIndexAnswer,
+    lease_answer,
+    listed_lease,
+    listed_price,
+)
+from rackstream.formatting import add_up_in_cents
+from rackstream.kit.web.api import (
+    AddressPath,
+    BeforeQuery,
+    LimitQuery,
+    answer,
+)
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import parse_id, since_block, site_of
+from rackstream.schemas import answer_block
+from rackstream.types import UINT32_MAX
+
+_ERRORS: Final = (422, 502, 503)
+_LeaseId = Annotated[
+    int, Path(alias="id", ge=1, le=UINT32_MAX, description="The lease's token id.", examples=[1])
+]
+
+routes: Final = Routes(pathlib.Path(__file__).parent, "market")
+
+
+@routes.page("/lease/{lease_id}")
+async def lease_page(request: Request, lease_id: str) -> Response:
+    """A lease: where its rent went, and each refund."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    cache = site.get(LeaseCache)
+    book = await cache.leases(reading.block)
+    lease = book.leases.get(parse_id(lease_id))
+    if lease is None:
+        raise HTTPException(404)
+    refunded, earned, held = add_up_in_cents(
+        [lease.refunded_usd6, lease.earned_usd6, lease.held_usd6]
+    )
+    return site.page(
+        "lease.html",
+        reading=reading,
+        lease=lease,
+        refunded_usd6=refunded,
+        earned_usd6=earned,
+        held_usd6=held,
+        posted=book.offers[lease.offer_id],
+        owed_usd6=book.owed_usd6.get(lease.holder, 0),
+        cluster=await cluster_page(reading, lease.cluster_id),
+        curtailments=await cache.curtailments(reading.block, lease),
+    )
+
+
+@routes.api("/v1/portfolio/{address}/leases", HeldLeasesAnswer, "Leases", 400, *_ERRORS)
+async def get_held_leases(
+    request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
+) -> Response:
+    """Newest first."""
+    holder, block = (
+        parse_address(address, "address"),
+        (await site_of(request).get(ChainReader).latest()).block,
+    )
+    held = await site_of(request).get(LeaseCache).leases_of(block, holder)
+    earlier = [one for one in held if one.lease_id < before]
+    found = HeldLeasesAnswer(
+        block=answer_block(block),
+        next=earlier[limit - 1].lease_id if len(earlier) > limit else None,
+        leases=[listed_lease(block, one) for one in earlier[:limit]],
+    )
+    return answer(request, found)
+
+
+@routes.api("/v1/leases/{id}", LeaseAnswer, "One lease", 404, *_ERRORS)
+async def get_lease(request: Request, lease_id: _LeaseId) -> Response:
+    """Its terms, each settlement with its refund, and announced curtailments."""
+    cache, block = (
+        site_of(request).get(LeaseCache),
+        (await site_of(request).get(ChainReader).latest()).block,
+    )
+    book = await cache.leases(block)
+    lease = book.lease(lease_id)
+    deferred, curtailments = (
+        book.owed_usd6.get(lease.holder, 0),
+        await cache.curtailments(block, lease),
+    )
+    return answer(request, lease_answer(block, lease, deferred, curtailments))
+
+
+@routes.api("/v1/index", PriceIndexAnswer, "The price of a GPU-hour", *_ERRORS)
+async def get_index(
+    request: Request,
+    model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",
+    region: Annotated[str, Query(max_length=32, description="Default: all together.")] = "",
+) -> Response:
+    """The median of new leases by GPU-hours, without related parties, and the leases behind it."""
+    block = (await site_of(request).get(ChainReader).latest()).block
+    prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
+    found = PriceIndexAnswer(
+        block=answer_block(block),
+        window_days=WINDOW_DAYS,
+        min_leases=MIN_LEASES,
+        min_lessees=MIN_LESSEES,
+        prices=[listed_price(one) for one in prices],
+    )
+    return answer(request, found)

@@ -1,0 +1,1 @@
+"""Loans that pay for hardware, and consents."""

@@ -1,0 +1,112 @@
+"""Typed calls and structs of a Facility. Amounts are in 10⁻⁶ dollars."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import IntEnum
+
+from rackstream.chain.contracts import At, Contract
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class LoanTerms:
+    """IFacility.LoanTerms; all zero until the loan is open."""
+
+    principal_usd6: int
+    rate_bps: int
+    lend_until: int
+    grace_seconds: int
+    payee: Address
+    agent: Address
+
+
+@dataclass(frozen=True, slots=True)
+class LoanState:
+    """ILendingVault.LoanState."""
+
+    terms: LoanTerms
+    starts_at: int
+    is_swept: bool
+    lent_usd6: int
+    principal_usd6: int
+    interest_usd6: int
+    booked_usd6: int
+    repaid_usd6: int
+    claimed_usd6: int
+    remainder: int
+
+
+class LendingLimit(IntEnum):
+    """ILendingVault.LendingLimit: what keeps the amount that can be lent from being larger."""
+
+    CLOSED = 0
+    INFLOW_PAUSED = 1
+    CLUSTER_NOT_LIVE = 2
+    VEHICLE_REPLACED = 3
+    ORACLE_STALE = 4
+    TEST_TOO_OLD = 5
+    PRINCIPAL = 6
+    LOAN_TO_VALUE = 7
+    HARDWARE_PRICE = 8
+
+
+class Facility(Contract):
+    """contracts/finance/ILendingVault.sol: a loan, whose vault shares belong to its lenders."""
+
+    ABI = "Facility"
+
+    async def name(self, *, block: At = "latest") -> str:
+        return str(await self.read("name", block=block))
+
+    async def loan(self, *, block: At = "latest") -> LoanState:
+        terms, *totals = await self.read("loan", block=block)
+        return LoanState(LoanTerms(*terms), *totals)
+
+    async def debt_usd6(self, *, block: At = "latest") -> int:
+        """Principal and interest owed now, less what the waterfall has assigned; rounded up."""
+        return int(await self.read("debtUsd6", block=block))
+
+    async def is_in_default(self, *, block: At = "latest") -> bool:
+        return bool(await self.read("isInDefault", block=block))
+
+    async def service_due_usd6(self, second: int, *, block: At = "latest") -> int:
+        """All that has fallen due until a Unix second, paid or not."""
+        return int(await self.read("serviceDueUsd6", second, block=block))
+
+    async def lendable(self, *, block: At = "latest") -> tuple[int, LendingLimit]:
+        """What can be lent now, and what keeps it from being more."""
+        amount, limit = await self.read_all("lendable", block=block)
+        return int(amount), LendingLimit(limit)
+
+    async def min_mint(self, *, block: At = "latest") -> int:
+        """The fewest vault shares that a deposit brings. The first deposit brings one for each 10⁻⁶
+        dollars.
+        """
+        return int(await self.read("minMint", block=block))
+
+    async def balance_of(self, lender: Address, *, block: At = "latest") -> int:
+        """The vault shares of a lender."""
+        return int(await self.read("balanceOf", lender, block=block))
+
+    async def total_supply(self, *, block: At = "latest") -> int:
+        return int(await self.read("totalSupply", block=block))
+
+    async def owed_usd6(self, vault_shares: int, *, block: At = "latest") -> int:
+        """The part of the debt that vault shares stand for, rounded down."""
+        return int(await self.read("convertToAssets", vault_shares, block=block))
+
+    async def claimable_usd6(self, lender: Address, *, block: At = "latest") -> int:
+        """What a claim of `lender` would pay now, unless frozen."""
+        return int(await self.read("claimableUsd6", lender, block=block))
+
+    async def claimed_usd6(self, lender: Address, *, block: At = "latest") -> int:
+        return int(await self.read("claimedUsd6", lender, block=block))
+
+    def encode_claim(self, lender: Address) -> bytes:
+        """Calldata of `claim`."""
+        return self.encode("claim", lender)
+
+    def encode_book(self) -> bytes:
+        """Calldata of `book`."""
+        return self.encode("book")

@@ -1,0 +1,346 @@
+"""Describes the calls that a cluster's offices consent to.
+
+The Vehicle sends such calls only to the contracts that have these functions, so the function alone
+says what a call does. Texts of the chain can contain anything and are returned as they are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Any, Final
+
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Log, cluster_spec
+from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService, Instalment
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import UndecodableAnswer
+from rackstream.features.loans.contract import Facility, LendingLimit
+from rackstream.features.loans.reader.loans import LoanReading
+from rackstream.features.offerings.contract import Office
+from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, shares, utc
+from rackstream.kit.web import filters
+from rackstream.types import BPS, EPOCH_SECONDS, Address
+
+_POWERS: Final = {65: "operator", 67: "transfer agent"}
+"""The powers over a cluster that its issuer grants, as in `contracts/access/Powers.sol`."""
+
+BLOCKING_MAX_HOLDING: Final = 1
+"""With this `maxHolding` nobody can receive a loan's vault shares, so nobody can deposit."""
+
+_PROCEEDS: Final = ("the sale", "the insurance money", "the proceeds")
+
+
+OFFICES: Final = {
+    Office.SPONSOR: "the sponsor",
+    Office.TRUSTEE: "the holders’ trustee",
+    Office.LEAD_AGENT: "the lenders’ agent",
+}
+
+_LIMITS: Final = {
+    LendingLimit.CLOSED: "Lending is closed.",
+    LendingLimit.INFLOW_PAUSED: "The platform has paused new money.",
+    LendingLimit.CLUSTER_NOT_LIVE: "Nobody can lend before the cluster is live.",
+    LendingLimit.VEHICLE_REPLACED: "The cluster’s contract was replaced: nobody can lend any more.",
+    LendingLimit.ORACLE_STALE: "Nobody can lend while the GPUs’ figures are stale or disputed.",
+    LendingLimit.TEST_TOO_OLD: "Nobody can lend: no test of the GPUs passed in the last 14 days.",
+    LendingLimit.PRINCIPAL: "That completes the loan.",
+    LendingLimit.LOAN_TO_VALUE: "More would exceed 65% of what the GPUs are worth.",
+    LendingLimit.HARDWARE_PRICE: "More is not needed to pay for the accepted GPUs.",
+}
+"""What keeps the amount that can be lent from being larger."""
+
+
+@dataclass(frozen=True, slots=True)
+class DescribedCall:
+    """`title` says what the call does, `details` are its terms by name."""
+
+    title: str
+    details: tuple[tuple[str, str], ...] = ()
+
+
+def describe_call(
+    data: bytes, target: str = "", debts: Mapping[Address, int] | None = None
+) -> DescribedCall:
+    """A call that a Vehicle can make. Calldata that none of its functions takes is quoted.
+
+    `debts` has what each of the cluster's loans is owed, in 10⁻⁶ dollars, the most senior first. If
+    `target` is one of them, its rank is a detail.
+    """
+    found = _describe(data)
+    if debts and (title := _loan_limits_title(data, list(debts))) is not None:
+        return replace(found, title=title)
+    if not debts or target not in debts:
+        return found
+    return replace(found, details=(("Rank", _rank(target, debts)), *found.details))
+
+
+def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
+    """None unless the call changes the holding limits of one of these loans."""
+    try:
+        found = contract_abi("IdentityRegistry").functions["scheduleLimits"].decode_arguments(data)
+    except UndecodableAnswer:
+        return None
+    if found is None or found[0] not in loans:
+        return None
+    rank, (_, max_holding, *_) = loans.index(found[0]) + 1, found[1]
+    if max_holding == BLOCKING_MAX_HOLDING:
+        return f"Block deposits to loan {rank}, and transfers of its vault shares"
+    return f"Change who may lend to loan {rank} and hold its vault shares"
+
+
+def _rank(facility: str, debts: Mapping[Address, int]) -> str:
+    """Whom a loan is repaid before."""
+    rank = list(debts).index(Address(facility)) + 1
+    owed = [(number, debt) for number, debt in enumerate(debts.values(), start=1) if debt]
+    later = [
+        f"loan {number}, which is owed {dollars(debt)}" for number, debt in owed if number > rank
+    ]
+    text = f"loan {rank} of {len(debts)}"
+    if later:
+        text += f", repaid before {' and '.join(later)}"
+        if owed[0][0] > rank:
+            text += ". Its agent becomes the lenders’ lead agent"
+    return text
+
+
+def _describe(data: bytes) -> DescribedCall:
+    for (contract, name), describe in _WORDS.items():
+        try:
+            arguments = contract_abi(contract).functions[name].decode_arguments(data)
+        except UndecodableAnswer:
+            break
+        if arguments is not None:
+            return describe(*arguments) or _quote(data)
+    return _quote(data)
+
+
+def _quote(data: bytes) -> DescribedCall:
+    return DescribedCall("A call that cannot be decoded", (("Data", to_hex(data)),))
+
+
+def _wind_up(payer: str, price_usd6: int, kind: int, document: bytes) -> DescribedCall:
+    return DescribedCall(
+        f"Wind up the cluster with {_PROCEEDS[min(kind, 2)]} of {dollars(price_usd6)}",
+        (
+            ("Paid by", payer),
+            ("Goes to", "lenders first, then what the operator is short of, then the holders"),
+            ("document's hash or name", to_hex(document)),
+        ),
+    )
+
+
+def _change_sponsor(sponsor: str) -> DescribedCall:
+    return DescribedCall(f"Name {sponsor} as sponsor")
+
+
+def _change_payee(_: int, payee: str) -> DescribedCall:
+    return DescribedCall(f"Pay the subscribers’ money for the hardware to {payee}")
+
+
+def _postpone(_: int, deliver_by: int) -> DescribedCall:
+    return DescribedCall(f"Postpone the delivery of the hardware to {utc(deliver_by)}")
+
+
+def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | None:
+    """None if the facility refuses the table."""
+    principal, rate, lend_until, grace, payee, agent = terms
+    points = (BPS, *table)
+    if not table or table[-1] or any(after > before for before, after in pairwise(points)):
+        return None
+    service = DebtService(principal, rate, lend_until, tuple(table))
+    amounts = [one.amount_usd6 for one in service.instalments()]
+    return DescribedCall(
+        f"Borrow up to {dollars(principal)} at {percent(rate, BPS)} a year",
+        (
+            ("Repaid in", f"{len(table)} periods of 30 days"),
+            ("Largest payment", largest_payment(service)),
+            (
+                "If all is lent",
+                f"{dollars(amounts[0])} fall due in the first period, {dollars(amounts[-1])} in the"
+                f" last, {dollars(sum(amounts))} in all",
+            ),
+            ("Lenders can lend until", utc(lend_until)),
+            ("In default after", f"{grace // SECONDS_A_DAY} days"),
+            ("The money goes to", payee),
+            ("The lenders’ agent is", agent),
+        ),
+    )
+
+
+def largest_payment(service: DebtService) -> str:
+    """The largest instalment, and when it falls due at the latest."""
+    largest = service.largest()
+    period = (largest.due_at - service.starts_at) // PERIOD_SECONDS
+    return f"{dollars(largest.amount_usd6)} in period {period}, due by {utc(largest.due_at)}"
+
+
+def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedCall:
+    spec = cluster_spec(values)
+    return DescribedCall(
+        f"Change the cluster’s specification from {utc(from_epoch * EPOCH_SECONDS)} on",
+        (
+            ("GPUs", f"{spec.gpu_count} × {spec.gpu_model}"),
+            ("Place", spec.region),
+            ("Most power", f"{spec.gpu_max_power_watts} W a GPU"),
+            ("Energy price", f"{dollars(spec.tariff_usd6_per_kwh, decimals=6)} a kWh"),
+            (
+                "Other running cost",
+                f"{dollars(spec.contracted_rate_usd6_per_gpu_hour, decimals=6)} a GPU-hour",
+            ),
+            ("To the reserve", percent(spec.reserve_share_bps, BPS)),
+            ("Reserve at most", dollars(spec.reserve_target_usd6)),
+            ("Price paid", dollars(spec.price_paid_usd6)),
+            ("Merkle root of the GPUs", to_hex(spec.gpu_set_root)),
+            ("Merkle root of the documents", to_hex(spec.documents_root)),
+        ),
+    )
+
+
+def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
+    least, most, holders, locked_until, excludes = limits
+    days = sorted({day for day in locked_until if day})
+    return DescribedCall(
+        "Change who may hold the shares",
+        (
+            ("Least an investor holds", f"{shares(least)} shares" if least else "no limit"),
+            ("Most an investor holds", f"{shares(most)} shares" if most else "no limit"),
+            ("Most investors", f"{holders:,}" if holders else "no limit"),
+            ("Locked until", ", ".join(utc(day * SECONDS_A_DAY) for day in days) or "not locked"),
+            ("Countries", "some are excluded" if excludes else "all are admitted"),
+        ),
+    )
+
+
+def _schedule_countries(_: str, countries: Sequence[int], excluded: bool) -> DescribedCall:
+    named = ", ".join(f"{one:03d}" for one in countries)
+    verb = "Exclude investors of" if excluded else "Admit investors of"
+    return DescribedCall(f"{verb} these countries", (("ISO 3166-1 numbers", named),))
+
+
+def _withdraw_rules(_: str) -> DescribedCall:
+    return DescribedCall("Withdraw the changes of the holding rules that wait for their notice")
+
+
+def _grant_role(role: int, account: str, _: int) -> DescribedCall:
+    return DescribedCall(f"Appoint {account} as {_office(role)}")
+
+
+def _revoke_role(role: int, account: str) -> DescribedCall:
+    return DescribedCall(f"Dismiss {account} as {_office(role)}")
+
+
+def _office(role: int) -> str:
+    return _POWERS.get(role >> 32, f"holder of role {role}")
+
+
+def _declare(_: int, account: str, from_epoch: int, document: bytes) -> DescribedCall:
+    since = utc(from_epoch * EPOCH_SECONDS)
+    return DescribedCall(
+        f"Declare that {account} is related to the cluster since {since}",
+        (("document's hash or name", to_hex(document)),),
+    )
+
+
+_WORDS: Final[Mapping[tuple[str, str], Callable[..., DescribedCall | None]]] = {
+    ("Vehicle", "windUp"): _wind_up,
+    ("Vehicle", "changeSponsor"): _change_sponsor,
+    ("Offering", "changePayee"): _change_payee,
+    ("Offering", "postpone"): _postpone,
+    ("Facility", "open"): _open_loan,
+    ("ClusterRegistry", "scheduleSpec"): _schedule_spec,
+    ("IdentityRegistry", "scheduleLimits"): _schedule_limits,
+    ("IdentityRegistry", "scheduleCountries"): _schedule_countries,
+    ("IdentityRegistry", "withdrawRules"): _withdraw_rules,
+    ("Authority", "grantRole"): _grant_role,
+    ("Authority", "revokeRole"): _revoke_role,
+    ("RelatedParties", "declare"): _declare,
+}
+
+
+@dataclass(frozen=True)
+class LoanPage:
+    """A loan at `now`."""
+
+    reading: LoanReading
+    now: int
+
+    @property
+    def is_open(self) -> bool:
+        """Whether its terms are set."""
+        return self.reading.state.terms.lend_until > 0
+
+    @property
+    def is_lendable(self) -> bool:
+        return self.is_open and self.now < self.reading.state.starts_at
+
+    @property
+    def limit(self) -> str:
+        return _LIMITS[self.reading.limit]
+
+    @property
+    def instalments(self) -> tuple[Instalment, ...]:
+        return self.reading.service.instalments() if self.reading.service.lent_usd6 else ()
+
+    @property
+    def late_days(self) -> int:
+        return self.reading.late_seconds // 86_400
+
+    @property
+    def paid_usd6(self) -> int:
+        """Paid to the lenders so far, by the waterfall and by others."""
+        return self.reading.assigned_usd6 + self.reading.state.repaid_usd6
+
+
+@dataclass(frozen=True)
+class CallPage:
+    """A call that a cluster's offices have agreed to, and what it waits for."""
+
+    call: PendingCall
+    now: int
+    debts_usd6: Mapping[Address, int]
+
+    @property
+    def words(self) -> DescribedCall:
+        return describe_call(self.call.data, self.call.target, self.debts_usd6)
+
+    @property
+    def waits(self) -> str:
+        ready_at, waits_for = self.call.ready_at, self.call.waits_for
+        is_silent = Office.SPONSOR not in self.call.consents
+        if Office.SPONSOR in waits_for:
+            return "The sponsor objects."
+        if ready_at is None:
+            others = f"Waits for {' and '.join(OFFICES[one] for one in waits_for)}."
+            return f"{others} The sponsor has not answered either." if is_silent else others
+        if ready_at <= self.now:
+            return "Anybody can have it done now."
+        notice = f"Its notice runs until {filters.moment(ready_at, self.now)}."
+        return f"{notice} It is shorter if the sponsor agrees." if is_silent else notice
+
+    @property
+    def consents(self) -> str:
+        """Who has spoken, and when."""
+        return ". ".join(
+            f"{OFFICES[office].capitalize()} {'agreed' if one.agreed else 'objected'}"
+            f" {filters.moment(one.given_at, self.now)}"
+            for office, one in self.call.consents.items()
+        )
+
+
+def multiple(bps: int | None) -> str:
+    """A ratio such as 2.03×, rounded down; a dash if there is none."""
+    return "–" if bps is None else f"{bps // BPS}.{bps % BPS // 100:02d}×"
+
+
+def describe_outcome(platform: Platform, lender: Address, logs: Sequence[Log]) -> str | None:
+    """What a transaction paid to a lender."""
+    for log in logs:
+        for event in Facility(platform.client, log.address).decode_logs([log]):
+            fields = event.fields
+            if event.name == "LenderPaid" and fields["lender"] == lender:
+                return f"{dollars(fields['amountUsd6'])} was paid to {fields['payee']}."
+    return None

@@ -1,0 +1,247 @@
+"""Reads the loans of clusters that have a Vehicle, and how well they are covered."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry, Waterfall
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.views import Block
+from rackstream.domain.revenue.debt_service import (
+    PERIOD_SECONDS,
+    DebtService,
+    coverage_down,
+    hardware_value_down,
+    loan_to_value_up,
+)
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.loans.contract import Facility, LendingLimit, LoanState
+from rackstream.features.offerings.contract import (
+    Financing,
+    Hardware,
+    Vehicle,
+    first_block,
+    offering_in,
+)
+from rackstream.types import Address, ClusterId, Epoch
+
+_LEAST_SECONDS: Final = 86_400
+"""A shorter time says nothing about coverage."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoanReading:
+    """One loan at a block. `assigned_usd6` is what the waterfall has paid of it so far.
+
+    A deposit brings at least `least_deposit_usd6`. Until the Unix second `next_due_at`, lenders get
+    `next_due_usd6` more if the loan keeps to its table; both are 0 if nothing falls due any more.
+    """
+
+    address: Address
+    name: str
+    state: LoanState
+    service: DebtService
+    debt_usd6: int
+    late_seconds: int
+    is_in_default: bool
+    lendable_usd6: int
+    limit: LendingLimit
+    least_deposit_usd6: int
+    assigned_usd6: int
+    next_due_at: int
+    next_due_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """What a cluster earned for its debt between two Unix seconds, and what fell due to lenders."""
+
+    since: int
+    until: int
+    earned_usd6: int
+    due_usd6: int
+
+    @property
+    def ratio_bps(self) -> int | None:
+        """The debt service coverage ratio (DSCR), in 1/10,000."""
+        return coverage_down(self.earned_usd6, self.due_usd6)
+
+    @property
+    def is_full_period(self) -> bool:
+        """Whether it covers a whole period, so that the ratio can be held against a covenant."""
+        return self.until - self.since >= PERIOD_SECONDS
+
+
+@dataclass(frozen=True, slots=True)
+class LoansReading:
+    """A cluster's loans by seniority. `value_usd6` is that of the accepted GPUs after depreciation.
+    `coverage` is None until a day after the first loan's table has started.
+    """
+
+    cluster_id: ClusterId
+    vehicle: Address
+    hardware: Hardware
+    financing: Financing
+    value_usd6: int
+    loans: tuple[LoanReading, ...]
+    coverage: Coverage | None
+
+    @property
+    def debts_usd6(self) -> dict[Address, int]:
+        """What each loan is owed, the most senior first."""
+        return {one.address: one.debt_usd6 for one in self.loans}
+
+    @property
+    def loan_to_value_bps(self) -> int | None:
+        """All debt ÷ value, in 1/10,000."""
+        return loan_to_value_up(self.financing.debt_usd6, self.value_usd6)
+
+
+class LoanReader:
+    """Reads the loans of a deployment. Without an Offering there are none of this kind."""
+
+    def __init__(self, client: ChainClient, deployment: Deployment) -> None:
+        self._client = client
+        self._offering = offering_in(client, deployment)
+        self._registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
+        self._waterfall = Waterfall(client, deployment.address_of("Waterfall"))
+        self._start = first_block(deployment)
+        self._opened: dict[Address, FollowedEvents] = {}
+        self._distributed: dict[ClusterId, FollowedEvents] = {}
+
+    async def vehicle_of(self, cluster_id: ClusterId, block: int) -> Vehicle | None:
+        """A cluster's Vehicle; None if it has none."""
+        if self._offering is None:
+            return None
+        totals = await self._offering.totals_of(cluster_id, block=block)
+        return Vehicle(self._client, totals.vehicle) if int(totals.vehicle, 16) else None
+
+    async def facilities(self, cluster_id: ClusterId, block: int) -> tuple[Facility, ...]:
+        """A cluster's loans by seniority, open or not."""
+        vehicle = await self.vehicle_of(cluster_id, block)
+        if vehicle is None:
+            return ()
+        found = await vehicle.facilities(block=block)
+        return tuple(Facility(self._client, address) for address in found)
+
+    async def read(self, cluster_id: ClusterId, block: Block) -> LoansReading | None:
+        """A cluster's loans; None if it has no Vehicle."""
+        at = block.number
+        vehicle = await self.vehicle_of(cluster_id, at)
+        if vehicle is None:
+            return None
+        addresses, hardware, financing, cluster, (spec, _), tranches = await asyncio.gather(
+            vehicle.facilities(block=at),
+            vehicle.hardware(block=at),
+            vehicle.financing(block=at),
+            self._registry.cluster(cluster_id, block=at),
+            self._registry.spec_at(cluster_id, epoch_at(block.time), block=at),
+            self._waterfall.tranches(cluster_id, block=at),
+        )
+        assigned = {one.address: one.assigned_usd6 for one in tranches}
+        loans = tuple(
+            await asyncio.gather(
+                *(self._read_loan(one, assigned.get(one, 0), block) for one in addresses)
+            )
+        )
+        first = cluster.first_epoch
+        value = hardware_value_down(
+            hardware.price_paid_usd6,
+            # GPUs can have been removed since the test.
+            accepted=min(hardware.accepted_gpus, spec.gpu_count),
+            planned=hardware.planned_gpus,
+            age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
+            life_seconds=spec.depreciation_life_seconds,
+        )
+        return LoansReading(
+            cluster_id,
+            vehicle.address,
+            hardware,
+            financing,
+            value,
+            loans,
+            await self._coverage(cluster_id, loans, block),
+        )
+
+    async def _read_loan(self, address: Address, assigned_usd6: int, block: Block) -> LoanReading:
+        facility, at = Facility(self._client, address), block.number
+        name, state, debt, is_in_default, (lendable, limit), table = await asyncio.gather(
+            facility.name(block=at),
+            facility.loan(block=at),
+            facility.debt_usd6(block=at),
+            facility.is_in_default(block=at),
+            facility.lendable(block=at),
+            self._table_of(facility, at),
+        )
+        service = DebtService(state.lent_usd6, state.terms.rate_bps, state.starts_at, table)
+        next_due_at = next((it.due_at for it in service.instalments() if it.due_at > block.time), 0)
+        next_due = 0
+        if state.lent_usd6 and next_due_at:
+            due = await facility.service_due_usd6(next_due_at, block=at)
+            next_due = max(due - assigned_usd6, 0)
+        return LoanReading(
+            address,
+            name,
+            state,
+            service,
+            debt,
+            service.late_seconds(debt, block.time),
+            is_in_default,
+            lendable,
+            limit,
+            0 if state.lent_usd6 else await facility.min_mint(block=at),
+            assigned_usd6,
+            next_due_at if next_due else 0,
+            next_due,
+        )
+
+    async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:
+        """The table of the last `open`; empty before."""
+        events = self._opened.setdefault(
+            facility.address, FollowedEvents(facility, ["LoanOpened"], self._start)
+        )
+        found = await events.until(at)
+        return tuple(found[-1].fields["table"]) if found else ()
+
+    async def _coverage(
+        self, cluster_id: ClusterId, loans: tuple[LoanReading, ...], block: Block
+    ) -> Coverage | None:
+        now = block.time
+        services = [one.service for one in loans if one.debt_usd6]
+        since = max(min((one.starts_at for one in services), default=now), now - PERIOD_SECONDS)
+        if now - since < _LEAST_SECONDS:
+            return None
+        events = self._distributed.setdefault(
+            cluster_id,
+            FollowedEvents(
+                self._waterfall, ["IncomeDistributed"], self._start, [cluster_id.to_bytes(32)]
+            ),
+        )
+        earned = 0
+        for event in reversed(await events.until(block.number)):
+            if await events.time_of(event) < since:
+                break
+            parts = ("tranchesUsd6", "reserveUsd6", "holdersUsd6")
+            earned += sum(event.fields[part] for part in parts)
+        due = sum(
+            one.due_up(max(since, one.starts_at), max(now, one.starts_at)) for one in services
+        )
+        return Coverage(since, now, earned, due)
+
+
+@dataclass(frozen=True, slots=True)
+class LentReading:
+    """An account's part of a loan. `owed_usd6` is its part of the debt, `claimable_usd6` was repaid
+    and waits to be claimed.
+    """
+
+    cluster_id: ClusterId
+    loan: Address
+    name: str
+    owed_usd6: int
+    claimable_usd6: int
+    claimed_usd6: int

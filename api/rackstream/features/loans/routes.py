@@ -1,0 +1,68 @@
+"""The page of a cluster's loans and consents, a lender's claim, and their REST route."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.domain.signing.codec import parse_address
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.loans.messages import CallPage, LoanPage, multiple
+from rackstream.features.loans.plans import plan_claim
+from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.loans.schemas import LoansAnswer, loans_answer
+from rackstream.kit.web.api import (
+    ClusterIdPath,
+    answer,
+)
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import parse_id, site_of
+from rackstream.kit.web.wallet import next_step, parse_clusters
+from rackstream.types import ClusterId
+
+routes: Final = Routes(Path(__file__).parent, "offerings", {"multiple": multiple})
+
+
+@routes.page("/cluster/{cluster_id}/loans")
+async def loans_page(request: Request, cluster_id: str) -> Response:
+    """A cluster's loans, and what waits for whose consent."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    number, now = parse_id(cluster_id), reading.block.time
+    found = await site.get(LoanCache).loans(reading, number)
+    if found is None:
+        raise HTTPException(404)
+    calls = await site.get(LoanCache).pending_calls(reading, number)
+    return site.page(
+        "loans.html",
+        reading=reading,
+        cluster=await cluster_page(reading, number),
+        found=found,
+        loans=[LoanPage(one, now) for one in found.loans],
+        calls=[CallPage(one, now, found.debts_usd6) for one in calls],
+    )
+
+
+@routes.wallet("/claim-loan")
+async def get_claim_loan(request: Request, address: str, clusters: str, loan: str) -> Response:
+    """The transaction that pays a lender."""
+    lender, facility = parse_address(address, "address"), parse_address(loan, "loan")
+    cluster_id = parse_clusters(clusters)[0]
+    return next_step(await plan_claim(site_of(request).platform, lender, cluster_id, facility))
+
+
+@routes.api("/v1/clusters/{id}/loans", LoansAnswer, "A cluster's loans", 404, 422, 502, 503)
+async def get_loans(request: Request, cluster_id: ClusterIdPath) -> Response:
+    """Debt, schedule, loan to value, debt service coverage, and what waits for consents."""
+    cache, reading = (
+        site_of(request).get(LoanCache),
+        await site_of(request).get(ChainReader).latest(),
+    )
+    loans = await cache.loans(reading, cluster_id)
+    calls = await cache.pending_calls(reading, cluster_id)
+    known = ClusterId(cluster_id)
+    return answer(request, loans_answer(reading.block, known, loans, calls))

@@ -1,0 +1,183 @@
+"""JSON models of loans and consents, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, Literal
+
+from pydantic import Field
+
+from rackstream.chain.views import Block
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.loans.messages import LoanPage, describe_call
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.features.offerings.contract import Office
+from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Hash, Model, answer_block
+from rackstream.types import Address, ClusterId
+
+OfficeName = Literal["sponsor", "trustee", "leadAgent"]
+
+
+_OFFICES: Final[dict[Office, OfficeName]] = {
+    Office.SPONSOR: "sponsor",
+    Office.TRUSTEE: "trustee",
+    Office.LEAD_AGENT: "leadAgent",
+}
+
+
+class DueInstalment(Model):
+    """What falls due in 30 days if the loan follows its table."""
+
+    due_at: int
+    amount_usd6: BigInteger = Field(description="Interest and principal.")
+    left_usd6: BigInteger = Field(description="Principal that is left then.")
+
+
+class ClusterLoan(Model):
+    loan: Account = Field(description="Address of the Facility.")
+    name: str
+    is_open: bool = Field(description="Whether its terms are set. All else is 0 before.")
+    principal_usd6: BigInteger = Field(description="Most that is lent.")
+    rate_bps: int = Field(description="Simple interest a year, in 1/10,000.")
+    lend_until: int
+    starts_at: int = Field(description="When repayment begins.")
+    grace_seconds: int = Field(description="It is in default once it is later than that.")
+    lent_usd6: BigInteger
+    debt_usd6: BigInteger = Field(description="Principal and interest owed now.")
+    paid_usd6: BigInteger = Field(description="Paid so far.")
+    lendable_usd6: BigInteger = Field(description="What can be lent now.")
+    late_seconds: int = Field(description="How long ago the present debt was in order.")
+    is_in_default: bool
+    is_swept: bool = Field(description="Whether all income repays it.")
+    schedule: list[DueInstalment] = Field(description="Empty until somebody has lent.")
+
+
+class DebtCoverage(Model):
+    """`ratioBps` = `earnedUsd6` ÷ `dueUsd6`: the debt service coverage ratio."""
+
+    since: int
+    until: int
+    earned_usd6: BigInteger = Field(description="Distributed in this time after running cost.")
+    due_usd6: BigInteger = Field(description="Due to lenders in this time.")
+    ratio_bps: int | None = Field(description="In 1/10,000, rounded down.")
+
+
+class OfficeConsent(Model):
+    office: OfficeName
+    account: Account
+    agreed: bool = Field(description="False if it objected.")
+    given_at: int
+
+
+class CallTerm(Model):
+    name: str
+    value: str
+
+
+class WaitingCall(Model):
+    """Something that the offices have agreed to and nobody has done yet."""
+
+    id: Hash
+    title: str = Field(description="What it does, in words.")
+    terms: list[CallTerm]
+    target: Account
+    data: str = Field(pattern="^0x[0-9a-f]*$", description="Calldata for `target`.")
+    consents: list[OfficeConsent]
+    waits_for: list[OfficeName] = Field(description="Offices whose consent is missing.")
+    ready_at: int | None = Field(
+        description="When anybody can have it done; null while a consent is missing."
+    )
+
+
+class LoansAnswer(Model):
+    """A cluster without a Vehicle has no loans of this kind; `/waterfall` lists all lenders."""
+
+    block: AnswerBlock
+    cluster_id: int
+    debt_usd6: BigInteger = Field(description="Of all loans.")
+    value_usd6: BigInteger = Field(description="Cost of the accepted GPUs less depreciation.")
+    loan_to_value_bps: int | None = Field(
+        description="`debtUsd6` ÷ `valueUsd6` in 1/10,000, rounded up; null without accepted GPUs."
+    )
+    coverage: DebtCoverage | None = Field(
+        description="Of the last 30 days; null until a day after repayment has begun."
+    )
+    loans: list[ClusterLoan] = Field(description="By seniority.")
+    waiting_calls: list[WaitingCall]
+
+
+def loans_answer(
+    block: Block,
+    cluster_id: ClusterId,
+    reading: LoansReading | None,
+    calls: Sequence[PendingCall],
+) -> LoansAnswer:
+    """`reading` is None for a cluster without a Vehicle."""
+    coverage = None if reading is None else reading.coverage
+    return LoansAnswer(
+        block=answer_block(block),
+        cluster_id=cluster_id,
+        debt_usd6=str(reading.financing.debt_usd6 if reading else 0),
+        value_usd6=str(reading.value_usd6 if reading else 0),
+        loan_to_value_bps=reading.loan_to_value_bps if reading else None,
+        coverage=coverage
+        and DebtCoverage(
+            since=coverage.since,
+            until=coverage.until,
+            earned_usd6=str(coverage.earned_usd6),
+            due_usd6=str(coverage.due_usd6),
+            ratio_bps=coverage.ratio_bps,
+        ),
+        loans=[_loan(LoanPage(one, block.time)) for one in (reading.loans if reading else ())],
+        waiting_calls=[_call(one, reading.debts_usd6 if reading else {}) for one in calls],
+    )
+
+
+def _loan(page: LoanPage) -> ClusterLoan:
+    reading, state = page.reading, page.reading.state
+    return ClusterLoan(
+        loan=reading.address,
+        name=reading.name,
+        is_open=page.is_open,
+        principal_usd6=str(state.terms.principal_usd6),
+        rate_bps=state.terms.rate_bps,
+        lend_until=state.terms.lend_until,
+        starts_at=state.starts_at,
+        grace_seconds=state.terms.grace_seconds,
+        lent_usd6=str(state.lent_usd6),
+        debt_usd6=str(reading.debt_usd6),
+        paid_usd6=str(page.paid_usd6),
+        lendable_usd6=str(reading.lendable_usd6),
+        late_seconds=reading.late_seconds,
+        is_in_default=reading.is_in_default,
+        is_swept=state.is_swept,
+        schedule=[
+            DueInstalment(
+                due_at=one.due_at, amount_usd6=str(one.amount_usd6), left_usd6=str(one.left_usd6)
+            )
+            for one in page.instalments
+        ],
+    )
+
+
+def _call(call: PendingCall, debts_usd6: Mapping[Address, int]) -> WaitingCall:
+    words = describe_call(call.data, call.target, debts_usd6)
+    return WaitingCall(
+        id=to_hex(call.id),
+        title=words.title,
+        terms=[CallTerm(name=name, value=value) for name, value in words.details],
+        target=call.target,
+        data=to_hex(call.data),
+        consents=[
+            OfficeConsent(
+                office=_OFFICES[office],
+                account=one.account,
+                agreed=one.agreed,
+                given_at=one.given_at,
+            )
+            for office, one in call.consents.items()
+        ],
+        waits_for=[_OFFICES[one] for one in call.waits_for],
+        ready_at=call.ready_at,
+    )

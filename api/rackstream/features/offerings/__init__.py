@@ -1,0 +1,1 @@
+"""Offerings of shares that pay for hardware."""

@@ -1,0 +1,216 @@
+"""Typed calls and structs of the Offering and of a cluster's Vehicle.
+
+They came with release 0.2.0. A deployment without an Offering has no offerings, and its clusters
+have no Vehicles. Shares are whole ones here, 10⁶ of the units that other contracts count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ZERO_ADDRESS, At, Contract
+from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.types import Address
+
+
+class OfferingState(IntEnum):
+    """IOffering.OfferingState."""
+
+    NONE = 0
+    OPEN = 1
+    ALLOTTING = 2
+    SOLD = 3
+    SETTLED = 4
+    FAILED = 5
+
+
+@dataclass(frozen=True, slots=True)
+class OfferingTerms:
+    """IOffering.OfferingTerms; `prospectus` is the document's SHA-256."""
+
+    price_usd6: int
+    soft_cap_shares: int
+    hard_cap_shares: int
+    closes_at: int
+    deliver_by: int
+    on_order_bps: int
+    payee: Address
+    prospectus: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class OfferingTotals:
+    """IOffering.OfferingTotals."""
+
+    vehicle: Address
+    subscribers: int
+    subscribed_shares: int
+    issued_shares: int
+    planned_gpus: int
+    accepted_gpus: int
+    released_usd6: int
+    returned_usd6: int
+    refunded_usd6: int
+    due_usd6: int
+    escrow_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class Subscription:
+    """IOffering.Subscription: what one account subscribed."""
+
+    shares: int
+    is_allotted: bool
+    refunded_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class Hardware:
+    """IVehicle.Hardware; `passed_at` is 0 if no acceptance test passed."""
+
+    planned_gpus: int
+    accepted_gpus: int
+    passed_at: int
+    price_paid_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class Financing:
+    """IVehicle.Financing: where the money for the hardware came from."""
+
+    shares_sold_usd6: int
+    lent_usd6: int
+    debt_usd6: int
+
+
+class Office(IntEnum):
+    """IVehicle.Office: who has a say in a cluster."""
+
+    SPONSOR = 0
+    TRUSTEE = 1
+    LEAD_AGENT = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Consent:
+    """IVehicle.Consent: what an office said of a call. All zero if nothing that counts."""
+
+    account: Address
+    given_at: int
+    agreed: bool
+
+
+class Offering(Contract):
+    """contracts/finance/IOffering.sol."""
+
+    ABI = "Offering"
+
+    async def state_of(self, cluster_id: int, *, block: At = "latest") -> OfferingState:
+        return OfferingState(await self.read("stateOf", cluster_id, block=block))
+
+    async def terms_of(self, cluster_id: int, *, block: At = "latest") -> OfferingTerms:
+        return OfferingTerms(*await self.read("termsOf", cluster_id, block=block))
+
+    async def totals_of(self, cluster_id: int, *, block: At = "latest") -> OfferingTotals:
+        return OfferingTotals(*await self.read("totalsOf", cluster_id, block=block))
+
+    async def subscription_of(
+        self, cluster_id: int, investor: Address, *, block: At = "latest"
+    ) -> Subscription:
+        return Subscription(*await self.read("subscriptionOf", cluster_id, investor, block=block))
+
+    async def releasable_usd6(self, cluster_id: int, *, block: At = "latest") -> int:
+        """What `release` would pay now."""
+        return int(await self.read("releasableUsd6", cluster_id, block=block))
+
+    async def refundable_usd6(
+        self, cluster_id: int, investor: Address, *, block: At = "latest"
+    ) -> int:
+        """What `refund` would pay now, unless the investor is frozen."""
+        return int(await self.read("refundableUsd6", cluster_id, investor, block=block))
+
+    def encode_subscribe(self, cluster_id: int, investor: Address, shares: int) -> bytes:
+        """Calldata of `subscribe`."""
+        return self.encode("subscribe", cluster_id, investor, shares)
+
+    def encode_withdraw(self, cluster_id: int) -> bytes:
+        """Calldata of `withdraw`."""
+        return self.encode("withdraw", cluster_id)
+
+    def encode_allot(self, cluster_id: int, investors: Sequence[Address]) -> bytes:
+        """Calldata of `allot`."""
+        return self.encode("allot", cluster_id, list(investors))
+
+    def encode_release(self, cluster_id: int) -> bytes:
+        """Calldata of `release`."""
+        return self.encode("release", cluster_id)
+
+    def encode_refund(self, cluster_id: int, investor: Address) -> bytes:
+        """Calldata of `refund`."""
+        return self.encode("refund", cluster_id, investor)
+
+
+class Vehicle(Contract):
+    """contracts/finance/IVehicle.sol."""
+
+    ABI = "Vehicle"
+
+    async def sponsor(self, *, block: At = "latest") -> Address:
+        return Address(await self.read("sponsor", block=block))
+
+    async def hardware(self, *, block: At = "latest") -> Hardware:
+        return Hardware(*await self.read("hardware", block=block))
+
+    async def financing(self, *, block: At = "latest") -> Financing:
+        return Financing(*await self.read("financing", block=block))
+
+    async def facilities(self, *, block: At = "latest") -> tuple[Address, ...]:
+        """The cluster's facilities by seniority."""
+        return tuple(await self.read("facilities", block=block))
+
+    async def test_ends_with(self, *, block: At = "latest") -> int:
+        """The last epoch of the running acceptance test; 0 before the cluster is live."""
+        return int(await self.read("testEndsWith", block=block))
+
+    async def lead_agent(self, *, block: At = "latest") -> tuple[Address | None, bool]:
+        """The account that speaks for the lenders (None while nothing is owed), and whether its
+        loan is in default.
+        """
+        agent, is_in_default = await self.read_all("leadAgent", block=block)
+        return None if agent == ZERO_ADDRESS else Address(agent), bool(is_in_default)
+
+    async def consent_of(
+        self, target: Address, data: bytes, office: Office, *, block: At = "latest"
+    ) -> Consent:
+        """What an office said of a call."""
+        return Consent(*await self.read("consentOf", target, data, int(office), block=block))
+
+    async def ready_at(self, target: Address, data: bytes, *, block: At = "latest") -> int:
+        """The Unix second from which `act` makes a call. Raises ContractReverted with the office
+        whose consent is missing.
+        """
+        return int(await self.read("readyAt", target, data, block=block))
+
+    def encode_accept(self) -> bytes:
+        """Calldata of `accept`."""
+        return self.encode("accept")
+
+
+def offering_record(deployment: Deployment) -> ContractRecord | None:
+    """The record of the deployment's Offering; None if it has none."""
+    return deployment.find(Offering.ABI)
+
+
+def offering_in(client: ChainClient, deployment: Deployment) -> Offering | None:
+    """The deployment's Offering; None if it has none."""
+    record = offering_record(deployment)
+    return None if record is None else Offering(client, record.address)
+
+
+def first_block(deployment: Deployment) -> int:
+    """The block of the deployment's Offering, before which no cluster had a Vehicle."""
+    record = offering_record(deployment)
+    return 0 if record is None else record.block

@@ -1,0 +1,1 @@
+"""Reads offerings, their lock-ups, and the calls that wait for consents."""

@@ -1,0 +1,119 @@
+"""Calls that a cluster's offices have agreed to and nobody has made yet, and what they wait for."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.concurrency import map_concurrently
+from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.offerings.contract import Consent, Office, Vehicle, first_block
+from rackstream.types import Address
+
+MAX_PROPOSED: Final = 50
+"""Calls without the trustee's consent, which none can be made without: the newest are read."""
+
+_PARALLEL_CALLS: Final = 8
+_MISSING: Final = "Vehicle_ConsentMissing"
+
+
+@dataclass(frozen=True, slots=True)
+class PendingCall:
+    """A call that the Vehicle would send to `target`. `consents` are those that count now.
+
+    `ready_at` is the Unix second from which anybody can have it made; None while an office that
+    must agree has not, or the sponsor objects.
+    """
+
+    id: bytes
+    target: Address
+    data: bytes
+    consents: Mapping[Office, Consent]
+    waits_for: tuple[Office, ...]
+    ready_at: int | None
+
+
+def new_payee_of(data: bytes) -> Address | None:
+    """The payee that calldata of `Offering.changePayee` names; None for any other calldata."""
+    try:
+        arguments = contract_abi("Offering").functions["changePayee"].decode_arguments(data)
+    except UndecodableAnswer:
+        return None
+    return None if arguments is None else Address(arguments[1])
+
+
+def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
+    """The account that is about to replace an offering's payee, if there is one.
+
+    A change counts once only its notice remains, or sponsor and trustee have both agreed.
+    """
+    for call in calls:
+        agreed = {office for office, consent in call.consents.items() if consent.agreed}
+        is_agreed = call.ready_at is not None or {Office.SPONSOR, Office.TRUSTEE} <= agreed
+        if is_agreed and (payee := new_payee_of(call.data)) is not None:
+            return payee
+    return None
+
+
+class PendingCallReader:
+    """Finds the pending calls of Vehicles. They are named in events alone."""
+
+    def __init__(self, deployment: Deployment) -> None:
+        self._start = first_block(deployment)
+        self._events: dict[Address, FollowedEvents] = {}
+
+    async def read(self, vehicle: Vehicle, block: int) -> list[PendingCall]:
+        """The pending calls, oldest first. Consents that have lapsed are left out."""
+        names = ["ConsentChanged", "CallMade"]
+        events = self._events.setdefault(
+            vehicle.address, FollowedEvents(vehicle, names, self._start)
+        )
+        open_calls: dict[bytes, tuple[Address, bytes]] = {}
+        accepted: set[bytes] = set()
+        for event in await events.until(block):
+            fields = event.fields
+            call_id = fields["callId"]
+            if event.name == "CallMade":
+                open_calls.pop(call_id, None)
+                continue
+            open_calls[call_id] = Address(fields["target"]), fields["data"]
+            if fields["office"] == Office.TRUSTEE:
+                (accepted.add if fields["agreed"] else accepted.discard)(call_id)
+        newest = list(open_calls)[-MAX_PROPOSED:]
+        agent, _ = await vehicle.lead_agent(block=block)
+        found = await map_concurrently(
+            lambda one: self._read_call(vehicle, one, *open_calls[one], agent is not None, block),
+            [one for one in open_calls if one in accepted or one in newest],
+            _PARALLEL_CALLS,
+        )
+        return [one for one in found if one.consents]
+
+    async def _read_call(
+        self,
+        vehicle: Vehicle,
+        call_id: bytes,
+        target: Address,
+        data: bytes,
+        has_agent: bool,
+        block: int,
+    ) -> PendingCall:
+        said = await asyncio.gather(
+            *(vehicle.consent_of(target, data, office, block=block) for office in Office)
+        )
+        consents = {office: one for office, one in zip(Office, said, strict=True) if one.given_at}
+        try:
+            ready_at = await vehicle.ready_at(target, data, block=block)
+        except ContractReverted as refusal:
+            if refusal.name != _MISSING:
+                raise
+            ready_at = None
+        needed = (Office.TRUSTEE, *((Office.LEAD_AGENT,) if has_agent else ()))
+        waits_for = [one for one in needed if one not in consents or not consents[one].agreed]
+        if ready_at is None and not waits_for:
+            waits_for.append(Office.SPONSOR)
+        return PendingCall(call_id, target, data, consents, tuple(waits_for), ready_at)

@@ -1,0 +1,174 @@
+"""Pages, wallet routes and REST routes of offerings."""
+
+from __future__ import annotations
+
+import pathlib
+from typing import Annotated, Final
+
+from fastapi import Path, Query, Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import NotFound, TransactionRefused
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
+from rackstream.features.clusters.reader.figures import ClusterPage, cluster_page
+from rackstream.features.offerings.messages import OfferingPage
+from rackstream.features.offerings.plans import (
+    plan_refund,
+    plan_subscription,
+    plan_withdrawal,
+)
+from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
+from rackstream.features.offerings.schemas import (
+    ListedOfferings,
+    OfferingAnswer,
+    offering_answer,
+    offerings_answer,
+)
+from rackstream.kit.web.api import (
+    MAX_PAGE,
+    answer,
+)
+from rackstream.kit.web.fields import bare_number
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import parse_id, since_block, site_of
+from rackstream.kit.web.wallet import next_step, parse_clusters
+from rackstream.types import UINT32_MAX
+
+OFFERINGS_A_PAGE: Final = 50
+
+_MAX_DIGITS: Final = 12
+
+
+_OfferedClusterPath = Annotated[
+    int,
+    Path(
+        alias="clusterId",
+        ge=1,
+        le=UINT32_MAX,
+        description="The cluster's id on chain.",
+        examples=[1],
+    ),
+]
+
+routes: Final = Routes(pathlib.Path(__file__).parent, "offerings")
+
+
+@routes.page("/offerings")
+async def offerings_page(request: Request, before: str = "") -> Response:
+    """The newest offerings, and the way to the others."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    last = parse_id(before) if before else reading.cluster_count + 1
+    offered = [one for one in await site.get(OfferingCache).offered(reading) if one < last]
+    shown = offered[: -OFFERINGS_A_PAGE - 1 : -1]
+    found = await site.get(OfferingCache).offerings(reading, shown)
+    return site.page(
+        "offerings.html",
+        reading=reading,
+        offerings=[
+            OfferingPage(one, await cluster_page(reading, one.cluster_id), reading.block.time)
+            for one in found
+        ],
+        before=shown[-1] if len(offered) > len(shown) else None,
+    )
+
+
+@routes.page("/cluster/{cluster_id}/offering")
+async def offering_page(request: Request, cluster_id: str) -> Response:
+    """An offering, with the form to subscribe. A page that has sent a transaction asks for the
+    figures `since` its block.
+    """
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    number = parse_id(cluster_id)
+    found = await site.get(OfferingCache).offering(reading, number)
+    if found is None:
+        raise HTTPException(404)
+    cluster = await cluster_page(reading, number)
+    offering = OfferingPage(found, cluster, reading.block.time)
+    lock_up = await site.get(OfferingCache).lock_up(reading, number) if offering.is_open else []
+    return site.page(
+        "offering.html", reading=reading, cluster=cluster, offering=offering, lock_up=lock_up
+    )
+
+
+@routes.wallet("/subscribe")
+async def get_subscribe(
+    request: Request, address: str, clusters: str, shares: str = ""
+) -> Response:
+    """The transaction that subscribes shares, or the approval that it needs first."""
+    count = bare_number(shares, "share")
+    if not (count.isascii() and count.isdecimal() and len(count) <= _MAX_DIGITS and int(count)):
+        raise TransactionRefused("Enter a whole number of shares, such as 100.", value=shares)
+    investor = parse_address(address, "address")
+    platform = site_of(request).platform
+    return next_step(
+        await plan_subscription(platform, investor, parse_clusters(clusters)[0], int(count))
+    )
+
+
+@routes.wallet("/withdraw")
+async def get_withdraw(request: Request, address: str, clusters: str) -> Response:
+    """The transaction that cancels a subscription."""
+    investor = parse_address(address, "address")
+    return next_step(
+        await plan_withdrawal(site_of(request).platform, investor, parse_clusters(clusters)[0])
+    )
+
+
+@routes.wallet("/refund")
+async def get_refund(request: Request, address: str, clusters: str) -> Response:
+    """The transaction that refunds an investor."""
+    investor = parse_address(address, "address")
+    return next_step(
+        await plan_refund(site_of(request).platform, investor, parse_clusters(clusters)[0])
+    )
+
+
+class NoOffering(NotFound):
+    """A cluster whose shares were never offered."""
+
+    code = "no-offering"
+
+
+async def _page(reading: BlockReader, found: OfferingReading) -> OfferingPage:
+    cluster = ClusterPage(await reading.cluster(found.cluster_id), reading.block.time)
+    return OfferingPage(found, cluster, reading.block.time)
+
+
+@routes.api("/v1/offerings", ListedOfferings, "List offerings", 422, 502, 503)
+async def get_offerings(
+    request: Request,
+    after: Annotated[
+        int, Query(ge=0, le=UINT32_MAX, description="`next` of the page before this one.")
+    ] = 0,
+    limit: Annotated[
+        int, Query(ge=1, le=MAX_PAGE, description="Maximum number of offerings.")
+    ] = 50,
+) -> Response:
+    """Sorted by cluster. A deployment that sells no shares this way has none."""
+    cache, reading = (
+        site_of(request).get(OfferingCache),
+        await site_of(request).get(ChainReader).latest(),
+    )
+    offered = await cache.offered(reading)
+    following = [one for one in offered if one > after]
+    found = await cache.offerings(reading, following[:limit])
+    shown = [await _page(reading, one) for one in found]
+    last = following[limit - 1] if len(following) > limit else None
+    return answer(request, offerings_answer(reading.block, len(offered), last, shown))
+
+
+@routes.api("/v1/offerings/{clusterId}", OfferingAnswer, "One offering", 404, 422, 502, 503)
+async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> Response:
+    """Terms, subscriptions, escrow, and how much of the hardware is accepted."""
+    cache, reading = (
+        site_of(request).get(OfferingCache),
+        await site_of(request).get(ChainReader).latest(),
+    )
+    found = await cache.offering(reading, cluster_id)
+    if found is None:
+        raise NoOffering(f"cluster {cluster_id} has no offering", value=cluster_id)
+    page = await _page(reading, found)
+    return answer(request, offering_answer(reading.block, page))

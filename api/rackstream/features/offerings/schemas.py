@@ -1,0 +1,113 @@
+"""JSON models of offerings, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal
+
+from pydantic import Field
+
+from rackstream.chain.views import Block
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.offerings.messages import OfferingPage
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
+from rackstream.types import ClusterId
+
+State = Literal["open", "allotting", "sold", "settled", "failed"]
+
+
+class ListedOffering(Model):
+    """Shares are whole ones. `escrowUsd6` = subscribed shares × `priceUsd6` − `refundedUsd6` −
+    `releasedUsd6` + `returnedUsd6`.
+    """
+
+    cluster_id: int
+    state: State
+    is_open: bool = Field(description="Whether investors can subscribe now.")
+    price_usd6: BigInteger = Field(description="Of a share.")
+    soft_cap_shares: int = Field(description="Fewest shares that must be issued.")
+    hard_cap_shares: int = Field(description="Most shares that can be subscribed.")
+    subscribed_shares: int
+    issued_shares: int
+    subscribers: int = Field(description="Investors, whatever the number of their wallets.")
+    closes_at: int = Field(description="Nobody can subscribe from then on.")
+    deliver_by: int = Field(description="The cluster must be live by then.")
+    on_order_bps: Bps = Field(description="Part that the payee gets when the shares are sold.")
+    escrow_usd6: BigInteger
+    released_usd6: BigInteger = Field(description="Paid to the payee.")
+    returned_usd6: BigInteger = Field(description="Of that, given back.")
+    refunded_usd6: BigInteger
+    planned_gpus: int
+    accepted_gpus: int = Field(description="GPUs that have passed their test.")
+
+
+class ListedOfferings(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of offerings on chain.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    offerings: list[ListedOffering]
+
+
+class OfferingAnswer(ListedOffering):
+    block: AnswerBlock
+    vehicle: Account = Field(description="The contract that issues the cluster's shares.")
+    payee: Account = Field(description="Who is paid for the hardware.")
+    prospectus: Hash = Field(description="SHA-256.")
+    releasable_usd6: BigInteger = Field(description="Due to the payee and not paid yet.")
+    hardware_price_usd6: BigInteger
+    test_ends_with: int = Field(
+        description="Last epoch of the running acceptance test; 0 before the cluster is live."
+    )
+
+
+def offerings_answer(
+    block: Block, total: int, following: ClusterId | None, found: Sequence[OfferingPage]
+) -> ListedOfferings:
+    """A page of offerings, of which there are `total`."""
+    return ListedOfferings(
+        block=answer_block(block),
+        total=total,
+        next=following,
+        offerings=[ListedOffering.model_validate(_listed(one)) for one in found],
+    )
+
+
+def offering_answer(block: Block, page: OfferingPage) -> OfferingAnswer:
+    reading = page.reading
+    return OfferingAnswer.model_validate(
+        _listed(page)
+        | {
+            "block": answer_block(block),
+            "vehicle": reading.totals.vehicle,
+            "payee": reading.terms.payee,
+            "prospectus": to_hex(reading.terms.prospectus),
+            "releasable_usd6": str(reading.releasable_usd6),
+            "hardware_price_usd6": str(reading.hardware.price_paid_usd6),
+            "test_ends_with": reading.test_ends_with,
+        }
+    )
+
+
+def _listed(page: OfferingPage) -> dict[str, object]:
+    """The fields of `ListedOffering`."""
+    terms, totals = page.reading.terms, page.reading.totals
+    return {
+        "cluster_id": page.reading.cluster_id,
+        "state": page.reading.state.name.lower(),
+        "is_open": page.is_open,
+        "price_usd6": str(terms.price_usd6),
+        "soft_cap_shares": terms.soft_cap_shares,
+        "hard_cap_shares": terms.hard_cap_shares,
+        "subscribed_shares": totals.subscribed_shares,
+        "issued_shares": totals.issued_shares,
+        "subscribers": totals.subscribers,
+        "closes_at": terms.closes_at,
+        "deliver_by": terms.deliver_by,
+        "on_order_bps": terms.on_order_bps,
+        "escrow_usd6": str(totals.escrow_usd6),
+        "released_usd6": str(totals.released_usd6),
+        "returned_usd6": str(totals.returned_usd6),
+        "refunded_usd6": str(totals.refunded_usd6),
+        "planned_gpus": totals.planned_gpus,
+        "accepted_gpus": totals.accepted_gpus,
+    }

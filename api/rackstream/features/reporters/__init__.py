@@ -1,0 +1,1 @@
+"""Reporters, their figures, bonds and disputes."""

@@ -1,0 +1,383 @@
+"""Pages, wallet routes and REST routes of loans against shares."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request, Response
+
+from rackstream.chain.plan import Plan
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import NotFound
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.share_loans.contract import START_MULTIPLE, ShareLoanId
+from rackstream.features.share_loans.messages import (
+    ShareLoanRefused,
+    describe_event,
+    describe_outcome,
+    describe_phase,
+)
+from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.reader.cache import ShareLoanCache
+from rackstream.features.share_loans.schemas import (
+    AccountShareLoan,
+    AccountShareLoansAnswer,
+    ShareLoanAnswer,
+    ShareLoanOffersAnswer,
+    ShareLoansAnswer,
+    listed_event,
+    listed_loan,
+    listed_offer,
+)
+from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
+from rackstream.formatting import price
+from rackstream.kit.web.api import (
+    AddressPath,
+    AfterQuery,
+    BeforeQuery,
+    ClusterIdPath,
+    LimitQuery,
+    answer,
+)
+from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_shares, parse_whole
+from rackstream.kit.web.routes import ROWS, Routes
+from rackstream.kit.web.site import parse_id, since_block, site_of
+from rackstream.kit.web.wallet import chosen, next_step, outcome_of, parse_clusters, typed
+from rackstream.schemas import answer_block
+from rackstream.types import UINT32_MAX
+
+_WITHOUT_FIELDS: Final[Mapping[str, Callable[[ShareLoanDesk, ShareLoanId], Awaitable[Plan]]]] = {
+    "collect": borrower_plans.plan_collection,
+    "release": borrower_plans.plan_release,
+    "withdraw-price": lambda desk, loan: borrower_plans.plan_price(desk, loan, 0),
+    "call": lender_plans.plan_call,
+    "withdraw-call": lender_plans.plan_call_withdrawal,
+    "lower": buyer_plans.plan_lowering,
+}
+
+
+_ERRORS: Final = (422, 502, 503)
+
+routes: Final = Routes(
+    Path(__file__).parent,
+    "share loans",
+    {"loan_event": describe_event, "loan_phase": describe_phase},
+)
+
+
+@routes.page("/cluster/{cluster_id}/share-loans")
+async def loans_page(request: Request, cluster_id: str) -> Response:
+    """A cluster's offers of loans and its open loans, with the forms to borrow and lend."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    cache, block = site.get(ShareLoanCache), reading.block
+    known = reading.known(parse_id(cluster_id))
+    loans = [one for one in await cache.loans_in(block, known) if one.is_open]
+    return site.page(
+        "cluster_share_loans.html",
+        reading=reading,
+        cluster=await cluster_page(reading, known),
+        offers=await cache.offers_in(block, known),
+        loans=await cache.positions(block, loans[:ROWS]),
+        loan_count=len(loans),
+        value=await cache.value(block, known),
+        start_multiple=START_MULTIPLE,
+        rows=ROWS,
+        default_hours=DEFAULT_HOURS,
+        max_hours=MAX_HOURS,
+    )
+
+
+@routes.page("/cluster/{cluster_id}/share-loans/{address}")
+async def loan_page(request: Request, cluster_id: str, address: str) -> Response:
+    """A borrower's newest loan in a cluster, and what each party can do now."""
+    borrower = parse_address(address, "address")
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    loan = ShareLoanId(reading.known(parse_id(cluster_id)), borrower)
+    position = await site.get(ShareLoanCache).position(reading.block, loan)
+    if position is None:
+        return site.page("no_share_loan.html", status=HTTPStatus.NOT_FOUND, loan=loan)
+    return site.page(
+        "share_loan.html",
+        reading=reading,
+        cluster=await cluster_page(reading, loan.cluster_id),
+        position=position,
+        rows=ROWS,
+        default_hours=DEFAULT_HOURS,
+        max_hours=MAX_HOURS,
+    )
+
+
+@routes.page("/portfolio/{address}/share-loans")
+async def account_page(request: Request, address: str) -> Response:
+    """What an account borrowed and lent, and its open offers of loans."""
+    owner = parse_address(address, "address")
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    cache, block = site.get(ShareLoanCache), reading.block
+    loans = await cache.loans_of(block, owner)
+    return site.page(
+        "account_share_loans.html",
+        reading=reading,
+        owner=owner,
+        borrowed=await cache.positions(block, loans.borrowed[:ROWS]),
+        borrowed_count=len(loans.borrowed),
+        lent=await cache.positions(block, loans.lent[:ROWS]),
+        lent_count=len(loans.lent),
+        offers=[one for one in await cache.offers(block) if one.offer.terms.maker == owner],
+        owed_usd6=(await cache.book(block)).owed_usd6.get(owner, 0),
+    )
+
+
+@routes.wallet("/share-loan/post-offer")
+async def get_post_offer(
+    request: Request,
+    dollars: str = "",
+    limit: str = "",
+    rate: str = "",
+    notice: str = "",
+    hours: str = str(DEFAULT_HOURS),
+    smallest: str = "",
+    taker: str = "",
+) -> Response:
+    """`rate` is in per cent, `notice` in days."""
+    cluster_id = _cluster_id(request)
+    with typed():
+        draft = lender_plans.LoanOfferDraft(
+            cluster_id,
+            parse_dollars(dollars, "The amount"),
+            parse_dollars(limit, "The limit a share"),
+            parse_rate(rate),
+            parse_whole(notice, "The notice", "day"),
+            parse_whole(hours, "The number of hours"),
+            parse_dollars(smallest.strip() or "0", "The smallest loan"),
+            parse_address(taker.strip(), "The borrower") if taker.strip() else None,
+        )
+    return next_step(await lender_plans.plan_offer(await _desk(request), draft))
+
+
+@routes.wallet("/share-loan/cancel-offer")
+async def get_cancel_offer(request: Request, offer: str = "") -> Response:
+    return next_step(await lender_plans.plan_cancel(await _desk(request), chosen(offer)))
+
+
+@routes.wallet("/share-loan/borrow")
+async def get_borrow(
+    request: Request, offer: str = "", dollars: str = "", shares: str = ""
+) -> Response:
+    """Without `shares`, the fewest that are needed move to the loan wallet."""
+    with typed():
+        amount = parse_dollars(dollars, "The amount")
+        units = parse_shares(shares, "The number of shares") if shares.strip() else None
+    desk = await _desk(request)
+    return next_step(await borrower_plans.plan_borrowing(desk, chosen(offer), amount, units))
+
+
+@routes.wallet("/share-loan/repay")
+async def get_repay(request: Request, dollars: str = "") -> Response:
+    """Without `dollars`, all."""
+    with typed():
+        amount = parse_dollars(dollars, "The amount") if dollars.strip() else None
+    desk, loan = await _loan(request)
+    return next_step(await borrower_plans.plan_repayment(desk, loan, amount))
+
+
+@routes.wallet("/share-loan/set-price")
+async def get_set_price(
+    request: Request, dollars: str = "", hours: str = str(DEFAULT_HOURS)
+) -> Response:
+    with typed():
+        terms = parse_dollars(dollars, "The price"), parse_whole(hours, "The number of hours")
+    return next_step(await borrower_plans.plan_price(*await _loan(request), *terms))
+
+
+@routes.wallet("/share-loan/buy")
+async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
+    """`shown` is the price on the page, in 10⁻⁶ dollars. The borrower can raise it at any time."""
+    with typed():
+        units = parse_shares(shares, "The number of shares")
+        shown_usd6 = parse_whole(shown, "The price on the page")
+    desk, loan = await _loan(request)
+    # The floor rises with the interest, so 0.1 % more passes.
+    if (asked := (await desk.position(loan)).price_usd6) > shown_usd6 * 1_001 // 1_000 + 1:
+        raise ShareLoanRefused(
+            f"The price rose to {price(asked)}. Reload the page to buy at that price.",
+            value=shown_usd6,
+            limit=asked,
+        )
+    return next_step(await buyer_plans.plan_purchase(desk, loan, units))
+
+
+@routes.wallet("/share-loan/transaction/{tx_hash}")
+async def get_transaction(request: Request, tx_hash: str) -> Response:
+    """What such a transaction did; an empty object while it is not mined."""
+    contract = (await _desk(request)).contract
+    return await outcome_of(
+        request, tx_hash, lambda logs: describe_outcome(contract.decode_logs(logs))
+    )
+
+
+@routes.wallet("/share-loan/{action}")
+async def get_action(request: Request, action: str) -> Response:
+    """A transaction that needs nothing but the loan."""
+    if action not in _WITHOUT_FIELDS:
+        raise NotFound("A loan has no such transaction.", value=action)
+    return next_step(await _WITHOUT_FIELDS[action](*await _loan(request)))
+
+
+async def _desk(request: Request) -> ShareLoanDesk:
+    account = parse_address(request.path_params["address"], "address")
+    site = site_of(request)
+    client, deployment = site.platform.client, site.platform.deployment
+    return await ShareLoanDesk.open(client, deployment, account, site.get(ShareLoanCache).reader)
+
+
+async def _loan(request: Request) -> tuple[ShareLoanDesk, ShareLoanId]:
+    """The loan that the query names with `clusters` and `borrower`."""
+    cluster_id = _cluster_id(request)
+    borrower = parse_address(request.query_params.get("borrower", ""), "borrower")
+    desk = await _desk(request)
+    return desk, await desk.loan_id(cluster_id, borrower)
+
+
+def _cluster_id(request: Request) -> int:
+    with typed():
+        return parse_clusters(request.query_params.get("clusters", ""))[0]
+
+
+@routes.api(
+    "/v1/clusters/{id}/share-loan-offers",
+    ShareLoanOffersAnswer,
+    "Open offers of loans against shares",
+    404,
+    *_ERRORS,
+)
+async def get_share_loan_offers(
+    request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
+) -> Response:
+    """The lowest rate first. Reserved offers follow the public ones, and those that are not covered
+    come last. Pages of different blocks can overlap or leave a gap.
+    """
+    reading = await site_of(request).get(ChainReader).latest()
+    offers = (
+        await site_of(request)
+        .get(ShareLoanCache)
+        .offers_in(reading.block, reading.known(cluster_id))
+    )
+    found = ShareLoanOffersAnswer(
+        block=answer_block(reading.block),
+        total=len(offers),
+        next=_next(after + limit, len(offers)),
+        offers=[listed_offer(one) for one in offers[after : after + limit]],
+    )
+    return answer(request, found)
+
+
+@routes.api(
+    "/v1/clusters/{id}/share-loans",
+    ShareLoansAnswer,
+    "Loans against a cluster's shares",
+    404,
+    *_ERRORS,
+)
+async def get_share_loans(
+    request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
+) -> Response:
+    """Auctions first, then called loans, other open ones, and repaid ones. Pages of different
+    blocks can overlap or leave a gap. The cluster's own loans for hardware are at `loans`.
+    """
+    cache, reading = (
+        site_of(request).get(ShareLoanCache),
+        await site_of(request).get(ChainReader).latest(),
+    )
+    loans = await cache.loans_in(reading.block, reading.known(cluster_id))
+    positions = await cache.positions(reading.block, loans[after : after + limit])
+    found = ShareLoansAnswer(
+        block=answer_block(reading.block),
+        total=len(loans),
+        next=_next(after + limit, len(loans)),
+        share_loans=[listed_loan(one) for one in positions],
+    )
+    return answer(request, found)
+
+
+@routes.api(
+    "/v1/clusters/{id}/share-loans/{address}",
+    ShareLoanAnswer,
+    "One loan against shares",
+    400,
+    404,
+    *_ERRORS,
+)
+async def get_share_loan(
+    request: Request,
+    cluster_id: ClusterIdPath,
+    address: AddressPath,
+    before: BeforeQuery = UINT32_MAX,
+    limit: LimitQuery = 50,
+) -> Response:
+    """The newest loan of the borrower `address`, and a page of its events."""
+    borrower, reading = (
+        parse_address(address, "address"),
+        await site_of(request).get(ChainReader).latest(),
+    )
+    loan = ShareLoanId(reading.known(cluster_id), borrower)
+    position = await site_of(request).get(ShareLoanCache).position(reading.block, loan)
+    if position is None:
+        raise NotFound(f"{borrower} has no loan in cluster {cluster_id}", value=borrower)
+    entries = position.history.entries
+    numbers = range(min(before - 1, len(entries)), 0, -1)[:limit]
+    found = ShareLoanAnswer(
+        **dict(listed_loan(position)),
+        block=answer_block(reading.block),
+        next=numbers[-1] if numbers and numbers[-1] > 1 else None,
+        events=[listed_event(number, entries[number - 1]) for number in numbers],
+    )
+    return answer(request, found)
+
+
+@routes.api(
+    "/v1/portfolio/{address}/share-loans",
+    AccountShareLoansAnswer,
+    "An account's loans against shares",
+    400,
+    *_ERRORS,
+)
+async def get_account_share_loans(
+    request: Request, address: AddressPath, after: AfterQuery = 0, limit: LimitQuery = 50
+) -> Response:
+    """The loans taken by any wallet of this investor, then those given by this address. Both are
+    sorted like a cluster's loans. Pages of different blocks can overlap or leave a gap.
+    """
+    account, block = (
+        parse_address(address, "address"),
+        (await site_of(request).get(ChainReader).latest()).block,
+    )
+    cache = site_of(request).get(ShareLoanCache)
+    own = await cache.loans_of(block, account)
+    loans = own.borrowed + own.lent
+    positions = await cache.positions(block, loans[after : after + limit])
+    found = AccountShareLoansAnswer(
+        block=answer_block(block),
+        deferred_usd6=str((await cache.book(block)).owed_usd6.get(account, 0)),
+        total=len(loans),
+        next=_next(after + limit, len(loans)),
+        share_loans=[
+            AccountShareLoan(
+                **dict(listed_loan(one)),
+                role="borrower" if place < len(own.borrowed) else "lender",
+            )
+            for place, one in enumerate(positions, after)
+        ],
+    )
+    return answer(request, found)
+
+
+def _next(end: int, total: int) -> int | None:
+    return end if end < total else None

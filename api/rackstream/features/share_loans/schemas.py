@@ -1,0 +1,173 @@
+"""JSON models of loans against shares, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.share_loans.messages import describe_event
+from rackstream.features.share_loans.reader.book import LoanEntry
+from rackstream.features.share_loans.reader.positions import (
+    FundedLoanOffer,
+    LoanPhase,
+    LoanPosition,
+)
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model
+
+
+class ListedShareLoanOffer(Model):
+    """`maker` to `salt` are the fields of the offer that `ShareLoans.borrow` expects, in order."""
+
+    offer_id: Hash
+    maker: Account = Field(description="The lender.")
+    taker: Account = Field(description="The only account that may borrow; zero for any holder.")
+    cluster_id: int
+    amount_usd6: BigInteger = Field(description="For all borrowers together.")
+    min_usd6: BigInteger = Field(description="The smallest loan.")
+    limit_usd6: BigInteger = Field(description="The most that is lent on a whole share.")
+    rate_bps: Bps = Field(description="Simple interest for 365 days.")
+    notice_days: int = Field(description="Time to repay after the lender calls the loan.")
+    expires_at: int
+    salt: int
+    left_usd6: BigInteger
+    covered_usd6: BigInteger = Field(
+        description="Of what is left, what the maker's balance and allowance cover."
+    )
+
+
+class ShareLoanOffersAnswer(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of the cluster's open offers.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    offers: list[ListedShareLoanOffer]
+
+
+class ListedShareLoan(Model):
+    """A borrower's newest loan in a cluster. `clusterId` and `borrower` name it."""
+
+    cluster_id: int
+    borrower: Account
+    holder: Account | None = Field(
+        description="The borrower, or its replacement after a recovery; null while that is frozen"
+        " or blocked."
+    )
+    lender: Account
+    wallet: Account = Field(description="The loan wallet, which holds the collateral.")
+    phase: LoanPhase = Field(description="`retired`: the cluster is retired with debt left.")
+    offer_id: Hash
+    rate_bps: Bps
+    notice_days: int
+    limit_usd6: BigInteger = Field(description="The offer's, for a whole share.")
+    borrowed_at: int
+    borrowed_usd6: BigInteger
+    debt_usd6: BigInteger = Field(description="Principal and interest at the block's time.")
+    interest_paid_usd6: BigInteger
+    principal_paid_usd6: BigInteger
+    forgiven_usd6: BigInteger
+    collateral_units: BigInteger = Field(description="The shares in the loan wallet.")
+    frozen_units: BigInteger = Field(description="Of those, what an order has frozen.")
+    uncollected_usd6: BigInteger = Field(description="What `collect` would pay out.")
+    notice_ends_at: int | None = Field(description="When the auction starts; null unless called.")
+    for_sale_units: BigInteger = Field(description="The collateral that can be bought now.")
+    price_usd6: BigInteger | None = Field(description="Of a whole share; null if none is for sale.")
+    floor_usd6: BigInteger = Field(description="No share can be sold for less now.")
+
+
+class ShareLoansAnswer(Model):
+    block: AnswerBlock
+    total: int = Field(description="Number of the cluster's loans, with the repaid ones.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    share_loans: list[ListedShareLoan]
+
+
+class AccountShareLoan(ListedShareLoan):
+    role: Literal["borrower", "lender"]
+
+
+class AccountShareLoansAnswer(Model):
+    block: AnswerBlock
+    deferred_usd6: BigInteger = Field(
+        description="Repayments that the stablecoin has refused to pay to this lender so far."
+    )
+    total: int = Field(description="Number of the account's loans, with the repaid ones.")
+    next: int | None = Field(description="`after` of the next page; null on the last one.")
+    share_loans: list[AccountShareLoan]
+
+
+class ShareLoanEvent(Model):
+    number: int = Field(description="Counts the borrower's events in the cluster from 1.")
+    name: str = Field(description="The event's name in `IShareLoans`.")
+    time: int
+    transaction: Hash
+    text: str = Field(description="For people. The wording can change.")
+    arguments: dict[str, str] = Field(description="The event's, by their names in `IShareLoans`.")
+
+
+class ShareLoanAnswer(ListedShareLoan):
+    block: AnswerBlock
+    next: int | None = Field(description="`before` of the next page of events; null on the last.")
+    events: list[ShareLoanEvent] = Field(description="Newest first, with those of earlier loans.")
+
+
+def listed_offer(found: FundedLoanOffer) -> ListedShareLoanOffer:
+    terms = found.offer.terms
+    return ListedShareLoanOffer(
+        offer_id=to_hex(found.offer.id),
+        maker=terms.maker,
+        taker=terms.taker,
+        cluster_id=terms.cluster_id,
+        amount_usd6=str(terms.amount_usd6),
+        min_usd6=str(terms.min_usd6),
+        limit_usd6=str(terms.limit_usd6_per_share),
+        rate_bps=terms.rate_bps,
+        notice_days=terms.notice_days,
+        expires_at=terms.expires_at,
+        salt=terms.salt,
+        left_usd6=str(found.offer.left_usd6),
+        covered_usd6=str(found.covered_usd6),
+    )
+
+
+def listed_loan(found: LoanPosition) -> ListedShareLoan:
+    history, terms = found.history, found.history.offer.terms
+    return ListedShareLoan(
+        cluster_id=history.id.cluster_id,
+        borrower=history.id.borrower,
+        holder=found.holder,
+        lender=history.lender,
+        wallet=history.wallet,
+        phase=found.phase,
+        offer_id=to_hex(history.offer.id),
+        rate_bps=terms.rate_bps,
+        notice_days=terms.notice_days,
+        limit_usd6=str(terms.limit_usd6_per_share),
+        borrowed_at=history.borrowed_at,
+        borrowed_usd6=str(history.borrowed_usd6),
+        debt_usd6=str(found.debt_usd6),
+        interest_paid_usd6=str(history.interest_paid_usd6),
+        principal_paid_usd6=str(history.principal_paid_usd6),
+        forgiven_usd6=str(history.forgiven_usd6),
+        collateral_units=str(found.shares),
+        frozen_units=str(found.frozen_shares),
+        uncollected_usd6=str(found.uncollected_usd6),
+        notice_ends_at=history.notice_ends_at or None,
+        for_sale_units=str(found.shares_for_sale),
+        price_usd6=str(found.price_usd6) if found.shares_for_sale else None,
+        floor_usd6=str(found.floor_usd6),
+    )
+
+
+def listed_event(number: int, entry: LoanEntry) -> ShareLoanEvent:
+    return ShareLoanEvent(
+        number=number,
+        name=entry.event.name,
+        time=entry.time,
+        transaction=to_hex(entry.event.log.tx_hash),
+        text=describe_event(entry.event) or "",
+        arguments={
+            name: to_hex(value) if isinstance(value, bytes) else str(value)
+            for name, value in entry.event.fields.items()
+        },
+    )

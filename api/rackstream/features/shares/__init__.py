@@ -1,0 +1,1 @@
+"""A cluster's shares: who may hold them, pledges, freezes and legal orders."""

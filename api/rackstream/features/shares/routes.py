@@ -1,0 +1,74 @@
+"""A cluster's holders, as a page and in the REST API. Both need the index."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request, Response
+from starlette.exceptions import HTTPException
+
+from rackstream.errors import (
+    Malformed,
+    OutOfRange,
+)
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.shares.schemas import HoldersAnswer, holders_answer
+from rackstream.index.queries import HolderPlace
+from rackstream.kit.web.api import (
+    ClusterIdPath,
+    CursorQuery,
+    LimitQuery,
+    answer,
+)
+from rackstream.kit.web.index import index_for_api, index_for_page
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import parse_id, site_of
+
+HOLDERS_A_PAGE: Final = 100
+
+routes: Final = Routes(Path(__file__).parent, "clusters")
+
+
+@routes.page("/cluster/{cluster_id}/holders")
+async def holders_page(request: Request, cluster_id: str, after: str | None = None) -> Response:
+    """A cluster's holders, largest first."""
+    queries = index_for_page(site_of(request))
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    cluster = await cluster_page(reading, parse_id(cluster_id))
+    try:
+        place = None if after is None else HolderPlace.parse(after)
+    except Malformed:
+        raise HTTPException(404) from None
+    if place is not None and place.block > (await queries.position()).number:
+        raise HTTPException(404)
+    page = await queries.holders(cluster.reading.id, after=place, limit=HOLDERS_A_PAGE)
+    return site.page(
+        "holders.html", reading=reading, index_block=page.block, cluster=cluster, page=page
+    )
+
+
+@routes.api(
+    "/v1/clusters/{id}/holders",
+    HoldersAnswer,
+    "Who holds a cluster's shares",
+    400,
+    404,
+    422,
+    502,
+    503,
+)
+async def get_holders(
+    request: Request, cluster_id: ClusterIdPath, after: CursorQuery = None, limit: LimitQuery = 50
+) -> Response:
+    """Largest first. All pages are as of the first page's block."""
+    queries, reader = index_for_api(site_of(request)), site_of(request).get(ChainReader)
+    known = (await reader.latest()).known(cluster_id)
+    place = None if after is None else HolderPlace.parse(after)
+    position = await queries.position()
+    if place is not None and place.block > position.number:
+        raise OutOfRange("after", place.block, 0, position.number)
+    page = await queries.holders(known, after=place, limit=limit)
+    return answer(request, holders_answer(await reader.block(page.block), known, page))

@@ -1,1 +1,0 @@
-"""Offerings, loans and consents, read from the contracts."""

@@ -1,0 +1,84 @@
+"""Results that all visitors share, so that the nodes are asked once."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Final, Generic, TypeVar
+
+from rackstream.errors import Busy
+
+BLOCKS_KEPT: Final = 4
+"""The usual size of a cache with one result for each block."""
+
+ENTRIES_KEPT: Final = 1_000
+"""The usual size of a cache with results for single clusters or accounts."""
+
+_ERROR_SECONDS: Final = 1.0
+
+_Key = TypeVar("_Key")
+_Read = TypeVar("_Read")
+
+
+class Cache(Generic[_Read]):
+    """The result of `read` for all who ask within `seconds`; an error for one second."""
+
+    def __init__(self, read: Callable[[], Awaitable[_Read]], seconds: float) -> None:
+        self._read = read
+        self._seconds = seconds
+        self._task: asyncio.Future[_Read] | None = None
+        self._until = 0.0
+
+    async def get(self) -> _Read:
+        clock = asyncio.get_running_loop()
+        if self._task is None or (self._task.done() and clock.time() >= self._until):
+            self._task = asyncio.ensure_future(self._read())
+            self._task.add_done_callback(self._keep)
+        # A visitor who leaves does not cancel the reading for the others.
+        return await asyncio.shield(self._task)
+
+    def _keep(self, task: asyncio.Future[_Read]) -> None:
+        # This also retrieves the error if all who asked have left.
+        has_failed = task.cancelled() or task.exception() is not None
+        seconds = min(self._seconds, _ERROR_SECONDS) if has_failed else self._seconds
+        self._until = task.get_loop().time() + seconds
+
+
+class KeyedCache(Generic[_Key, _Read]):
+    """The result of `read` for each key, for all who ask; at most `size` of them are kept."""
+
+    def __init__(self, read: Callable[[_Key], Awaitable[_Read]], size: int) -> None:
+        self._read = read
+        self._size = size
+        self._results: dict[_Key, Cache[_Read]] = {}
+
+    async def get(self, key: _Key) -> _Read:
+        result = self._results.get(key)
+        if result is None:
+            if len(self._results) >= self._size:
+                self._results.pop(next(iter(self._results)))
+            result = self._results[key] = Cache(lambda: self._read(key), math.inf)
+        return await result.get()
+
+
+class Turns:
+    """Lets `at_a_time` tasks work, and `waiting` more wait for their turn."""
+
+    def __init__(self, at_a_time: int, waiting: int) -> None:
+        self._places = asyncio.Semaphore(at_a_time)
+        self._limit = at_a_time + waiting
+        self._present = 0
+
+    @asynccontextmanager
+    async def take(self) -> AsyncIterator[None]:
+        """Wait for a turn. Raises Busy if too many are waiting already."""
+        if self._present >= self._limit:
+            raise Busy("too many others are waiting: try again soon", limit=self._limit)
+        self._present += 1
+        try:
+            async with self._places:
+                yield
+        finally:
+            self._present -= 1

@@ -1,0 +1,61 @@
+"""What REST routes have in common: parameters, and answers that clients can keep.
+
+The ETag is a digest of the answer. A client that sends it back gets 304 without a body until there
+is a new final block.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from http import HTTPStatus
+from typing import Annotated, Final
+
+from fastapi import Header, Path, Query, Request, Response
+from pydantic import BaseModel
+
+from rackstream.types import UINT32_MAX
+
+MAX_PAGE: Final = 100
+"""The most entries per page."""
+
+ClusterIdPath = Annotated[
+    int,
+    Path(alias="id", ge=1, le=UINT32_MAX, description="The cluster's id on chain.", examples=[1]),
+]
+AddressPath = Annotated[
+    str,
+    Path(
+        pattern="^0x[0-9a-fA-F]{40}$",
+        description="In mixed case, its checksum must match.",
+        examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"],
+    ),
+]
+_NEXT: Final = "`next` of the page before this one."
+AfterQuery = Annotated[int, Query(ge=0, le=UINT32_MAX, description=_NEXT)]
+BeforeQuery = Annotated[int, Query(ge=1, le=UINT32_MAX, description=_NEXT)]
+LimitQuery = Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of entries.")]
+
+LastEventId = Annotated[
+    str, Header(alias="Last-Event-ID", description="The id of the last event that was received.")
+]
+
+CursorQuery = Annotated[
+    str | None, Query(max_length=200, description="`next` of the page before this one.")
+]
+
+
+def answer(request: Request, model: BaseModel) -> Response:
+    """The model as JSON; 304 if `If-None-Match` names its ETag."""
+    body = model.model_dump_json(by_alias=True).encode()
+    etag = f'"{sha256(body).hexdigest()[:32]}"'
+    # The browser may keep it, but asks each time whether it has changed.
+    headers = {"ETag": etag, "Cache-Control": "no-cache"}
+    if _is_known(etag, request.headers.get("if-none-match", "")):
+        return Response(status_code=HTTPStatus.NOT_MODIFIED, headers=headers)
+    return Response(body, media_type="application/json", headers=headers)
+
+
+def _is_known(etag: str, if_none_match: str) -> bool:
+    """RFC 9110, 13.1.2: a list of tags that are compared weakly, or * for any."""
+    tags = [tag.strip().removeprefix("W/") for tag in if_none_match.split(",")]
+    return etag in tags or tags == ["*"]

@@ -1,0 +1,148 @@
+"""Server-sent events: an answer of the API again after each final block that changes it.
+
+Income that streams as announced is no change, because clients know the rates. An event's id is the
+block's number and a digest of what could change. A client that comes back with `Last-Event-ID`
+therefore gets the present state only if it differs, from any server and after any time.
+
+While nothing changes, a comment every HEARTBEAT_SECONDS shows that the connection is alive.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from hashlib import sha256
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+
+import structlog
+from fastapi.responses import StreamingResponse
+from pydantic import BaseModel
+from starlette.types import Receive, Scope, Send
+
+from rackstream.errors import Busy, RackstreamError
+from rackstream.kit.web.site import AtBlock
+
+_log = structlog.get_logger(__name__)
+
+HEARTBEAT_SECONDS: Final = 15.0
+
+MEDIA_TYPE: Final = "text/event-stream"
+
+_LEAST_POLL_SECONDS: Final = 0.1
+
+_READ_AT_A_TIME: Final = 2
+"""Streams that read the contracts together, so that pages and other answers need not wait."""
+
+
+class FollowedState(NamedTuple):
+    """An answer, and what in it is news when it changes."""
+
+    answer: BaseModel
+    news: object
+
+    @property
+    def digest(self) -> str:
+        return sha256(repr(self.news).encode()).hexdigest()[:16]
+
+
+_Reading = TypeVar("_Reading", bound=AtBlock)
+
+
+_Reading_co = TypeVar("_Reading_co", bound=AtBlock, covariant=True)
+
+
+class BlockSource(Protocol[_Reading_co]):
+    async def latest(self) -> _Reading_co:
+        """The newest final block; the same object until there is a newer one."""
+
+
+class EventStreams(Generic[_Reading]):
+    """The open streams of one server, at most `limit`. They look for a new final block every
+    `poll_seconds` and end when `stopping` is set. Clients then connect again by themselves.
+    """
+
+    def __init__(
+        self,
+        reader: BlockSource[_Reading],
+        stopping: asyncio.Event,
+        *,
+        limit: int,
+        poll_seconds: float,
+    ) -> None:
+        self._reader = reader
+        self._limit = limit
+        self._poll_seconds = max(poll_seconds, _LEAST_POLL_SECONDS)
+        self._open = 0
+        self._turns = asyncio.Semaphore(_READ_AT_A_TIME)
+        self._stopping = stopping
+
+    async def follow(
+        self, read: Callable[[_Reading], Awaitable[FollowedState]], last_event_id: str
+    ) -> StreamingResponse:
+        """The states that `read` returns. Raises Busy if there are too many streams, and the errors
+        of `read` for the first one.
+        """
+        if self._open >= self._limit:
+            raise Busy(f"{self._open} event streams are open: try again later", limit=self._limit)
+        self._open += 1
+        try:
+            reading = await self._reader.latest()
+            async with self._turns:
+                state = await read(reading)
+        except BaseException:
+            self._open -= 1
+            raise
+        events = self._events(read, reading, state, last_event_id.rpartition("-")[2])
+        return _EventStreamResponse(events, self._ended)
+
+    def _ended(self) -> None:
+        self._open -= 1
+
+    async def _events(
+        self,
+        read: Callable[[_Reading], Awaitable[FollowedState]],
+        reading: _Reading,
+        state: FollowedState,
+        known: str,
+    ) -> AsyncIterator[str]:
+        clock = asyncio.get_running_loop()
+        # At once, so that clients see the connection open.
+        yield ":\n\n"
+        sent_at = clock.time()
+        while True:
+            if state.digest != known:
+                known, sent_at = state.digest, clock.time()
+                data = state.answer.model_dump_json(by_alias=True)
+                yield f"id: {reading.block.number}-{known}\ndata: {data}\n\n"
+            elif clock.time() - sent_at >= HEARTBEAT_SECONDS:
+                sent_at = clock.time()
+                yield ":\n\n"
+            try:
+                await asyncio.wait_for(self._stopping.wait(), self._poll_seconds)
+                return
+            except TimeoutError:
+                pass
+            try:
+                latest = await self._reader.latest()
+                if latest is not reading:
+                    async with self._turns:
+                        state = await read(latest)
+                    reading = latest
+            except RackstreamError as error:
+                _log.warning("event stream waits", code=error.code, reason=error.message)
+
+
+class _EventStreamResponse(StreamingResponse):
+    """Calls `on_end` however the answer ends, also before it began."""
+
+    def __init__(self, events: AsyncIterator[str], on_end: Callable[[], None]) -> None:
+        # nginx would collect the events otherwise.
+        headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
+        super().__init__(events, media_type=MEDIA_TYPE, headers=headers)
+        self._on_end = on_end
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        try:
+            await super().__call__(scope, receive, send)
+        finally:
+            self._on_end()

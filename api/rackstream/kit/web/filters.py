@@ -1,0 +1,93 @@
+"""Writes figures as the pages show them. All times are UTC."""
+
+from __future__ import annotations
+
+from datetime import UTC, date, datetime
+from fractions import Fraction
+
+from rackstream import formatting
+from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, fine_dollars, price, short
+from rackstream.types import EPOCH_SECONDS
+
+
+def rate(usd6_a_second: Fraction) -> str:
+    """Dollars a second; with more decimals if it is below $0.0001."""
+    return fine_dollars(usd6_a_second, 6 if usd6_a_second >= 100 else 9)
+
+
+def percent(part: int, whole: int) -> str:
+    return formatting.percent(part, whole).replace(" ", "")
+
+
+def mills(tenths_of_a_cent: int) -> str:
+    """Tenths of a cent, such as 62.7¢."""
+    return f"{tenths_of_a_cent // 10}.{tenths_of_a_cent % 10}¢"
+
+
+def hours(seconds: int) -> str:
+    """Seconds as hours with a decimal, rounded down."""
+    tenths = seconds * 10 // EPOCH_SECONDS
+    return f"{tenths // 10:,}.{tenths % 10}"
+
+
+def pue(bps: int) -> str:
+    return f"{bps // 10_000}.{bps % 10_000:04d}".rstrip("0").removesuffix(".")
+
+
+def day(second: int) -> str:
+    return date_of(_utc(second))
+
+
+def date_of(value: date) -> str:
+    return f"{value.day} {value:%b %Y}"
+
+
+def clock(second: int) -> str:
+    return f"{_utc(second):%H:%M}"
+
+
+def clock_with_seconds(second: int) -> str:
+    return f"{_utc(second):%H:%M:%S}"
+
+
+def moment(second: int, now: int) -> str:
+    """The time of day, and the day unless it is today."""
+    days = second // SECONDS_A_DAY - now // SECONDS_A_DAY
+    named = {0: "", 1: " tomorrow", -1: " yesterday"}
+    return clock(second) + named.get(days, f" on {day(second)}")
+
+
+def _utc(second: int) -> datetime:
+    return datetime.fromtimestamp(min(second, LAST_DATE), UTC)
+
+
+def _decimal(number: Fraction) -> str:
+    """For programs: nine decimals, rounded down."""
+    whole, part = divmod(int(number * 10**9), 10**9)
+    return f"{whole}.{part:09d}"
+
+
+def rates(changes: tuple[tuple[int, Fraction], ...]) -> str:
+    """For the page's script: `second:rate`, separated by spaces."""
+    return " ".join(f"{since}:{_decimal(usd6)}" for since, usd6 in changes)
+
+
+FILTERS = {
+    "dollars": formatting.dollars,
+    "fine_dollars": lambda usd6: formatting.fine_dollars(Fraction(usd6), 12),
+    "shares": formatting.shares,
+    "price": price,
+    "rate": rate,
+    "percent": percent,
+    "mills": mills,
+    "hours": hours,
+    "pue": pue,
+    "short": short,
+    "day": day,
+    "date": date_of,
+    "clock": clock,
+    "clock_with_seconds": clock_with_seconds,
+    "moment": moment,
+    "rates": rates,
+}
+"""The templates' filters."""

@@ -1,0 +1,31 @@
+"""The index of past events. Only a server with a database has one."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+
+from starlette.exceptions import HTTPException
+
+from rackstream.errors import NotFound
+from rackstream.index.queries import IndexQueries
+from rackstream.kit.web.site import Site
+
+
+class NoHistory(NotFound):
+    """This server has no index of past events."""
+
+    code = "no-history"
+
+
+def index_for_api(site: Site) -> IndexQueries:
+    """Raises NoHistory."""
+    if (queries := site.find(IndexQueries)) is None:
+        raise NoHistory("this server has no database, so it only knows the present state")
+    return queries
+
+
+def index_for_page(site: Site) -> IndexQueries:
+    """Without an index, a page that needs it does not exist."""
+    if (queries := site.find(IndexQueries)) is None:
+        raise HTTPException(HTTPStatus.NOT_FOUND)
+    return queries

@@ -1,0 +1,80 @@
+"""Declares a feature's routes: pages, wallet routes and its part of the REST API."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from fastapi import APIRouter, Response
+from fastapi.responses import HTMLResponse
+from pydantic import BaseModel
+
+from rackstream.kit.web.event_streams import MEDIA_TYPE
+from rackstream.kit.web.wallet import WalletRoute
+from rackstream.service.web.openapi import problems
+
+ROWS: Final = 50
+"""Shown of a list that strangers can make long. The API has all rows."""
+
+_Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
+
+
+class Routes:
+    """The routes of the feature in `folder`, which also has its `templates/` and `examples.json`.
+
+    `tag` is its section in the API's documentation. All templates can use its `filters`.
+    """
+
+    def __init__(
+        self, folder: Path, tag: str = "", filters: Mapping[str, Callable[..., Any]] | None = None
+    ) -> None:
+        self.folder = folder
+        self.filters = filters or {}
+        self.pages = APIRouter(default_response_class=HTMLResponse, include_in_schema=False)
+        self.wallets = APIRouter(
+            prefix="/portfolio/{address}", route_class=WalletRoute, include_in_schema=False
+        )
+        self.rest = APIRouter(tags=[tag])
+
+    @cached_property
+    def examples(self) -> dict[str, Any]:
+        """Answers of a local chain, by path."""
+        return dict(json.loads((self.folder / "examples.json").read_bytes()))
+
+    def page(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
+        """A route that returns `Site.page`."""
+        return self.pages.api_route(path, methods=["GET", "HEAD"])
+
+    def wallet(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
+        """A route below `/portfolio/{address}` that returns `next_step` or `outcome_of`."""
+        return self.wallets.get(path)
+
+    def api(
+        self, path: str, model: type[BaseModel], summary: str, *errors: int
+    ) -> Callable[[_Endpoint], _Endpoint]:
+        """A route that returns `answer` of a `model`, or a problem with one of these statuses."""
+        responses: dict[int | str, dict[str, Any]] = {
+            200: {"content": {"application/json": {"example": self.examples[path]}}},
+            304: {"description": "The client has this answer already."},
+            **problems(*errors),
+        }
+
+        def add(endpoint: _Endpoint) -> _Endpoint:
+            self.rest.head(path, include_in_schema=False)(endpoint)
+            get = self.rest.get(path, summary=summary, response_model=model, responses=responses)
+            return get(endpoint)
+
+        return add
+
+    def events(self, path: str, summary: str, *errors: int) -> Callable[[_Endpoint], _Endpoint]:
+        """A route whose answer is a stream of events, with the data of the path above it."""
+        data = json.dumps(self.examples[path.removesuffix("/events")], separators=(",", ":"))
+        example = f"id: 1-{'5d' * 8}\ndata: {data[:60]}…\n\n"
+        responses: dict[int | str, dict[str, Any]] = {
+            200: {"content": {MEDIA_TYPE: {"schema": {"type": "string"}, "example": example}}},
+            **problems(*errors),
+        }
+        return self.rest.get(path, summary=summary, response_class=Response, responses=responses)

@@ -1,0 +1,100 @@
+"""What a route can reach: the platform, the readers that all visitors share, and templates."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any, Protocol, TypeVar
+
+from fastapi import Request
+from fastapi.responses import HTMLResponse
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from starlette.exceptions import HTTPException
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.clock import Clock
+from rackstream.kit.web import charts
+from rackstream.kit.web.filters import FILTERS
+
+_Reader = TypeVar("_Reader")
+
+
+class AtBlock(Protocol):
+    """Figures that belong to one block."""
+
+    @property
+    def block(self) -> Block: ...
+
+
+class Site:
+    """Routes look up `readers` by their class. Template names are unique across `templates`."""
+
+    def __init__(
+        self,
+        platform: Platform,
+        clock: Clock,
+        *,
+        readers: Iterable[object],
+        templates: Iterable[Path],
+        filters: Mapping[str, Callable[..., Any]],
+        constants: Mapping[str, object],
+    ) -> None:
+        self.platform = platform
+        self.clock = clock
+        self._readers: dict[type, Any] = {type(reader): reader for reader in readers}
+        self._templates = Environment(
+            loader=FileSystemLoader([Path(__file__).with_name("templates"), *templates]),
+            autoescape=True,
+            undefined=StrictUndefined,
+            trim_blocks=True,
+            lstrip_blocks=True,
+        )
+        self._templates.filters.update({**FILTERS, **filters})
+        self._templates.globals.update(constants, charts=charts)
+
+    def get(self, kind: type[_Reader]) -> _Reader:
+        """The reader of this class."""
+        reader: _Reader = self._readers[kind]
+        return reader
+
+    def find(self, kind: type[_Reader]) -> _Reader | None:
+        """A reader that depends on the settings, such as the index; None if there is none."""
+        return self._readers.get(kind)
+
+    def page(
+        self,
+        template: str,
+        *,
+        status: int = 200,
+        reading: AtBlock | None = None,
+        index_block: int | None = None,
+        **values: object,
+    ) -> HTMLResponse:
+        """Render a template. Browsers do not keep it, because its amounts grow. Its footer names
+        the block of `reading`, and that of the figures from the index.
+        """
+        now = None if reading is None else max(self.clock.now_ms() / 1_000, reading.block.time)
+        text = self._templates.get_template(template).render(
+            now=now, reading=reading, index_block=index_block, **values
+        )
+        return HTMLResponse(text, status, headers={"Cache-Control": "no-store"})
+
+
+def site_of(request: Request) -> Site:
+    site: Site = request.app.state.site
+    return site
+
+
+def since_block(request: Request) -> int:
+    """A page that has sent a transaction asks for the figures `since` its block; otherwise 0."""
+    text = request.query_params.get("since", "")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 20 else 0
+
+
+def parse_id(text: str) -> int:
+    """An id in a page's address. Anything else gives the page "not found"."""
+    if not (text.isascii() and text.isdecimal() and len(text) <= 10):
+        raise HTTPException(HTTPStatus.NOT_FOUND)
+    return int(text)

@@ -1,0 +1,53 @@
+"""What the JSON models of all APIs, and of `--json`, are built from.
+
+Amounts and shares are strings; hashes are hexadecimal with 0x; times are Unix seconds.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Protocol
+
+from pydantic import BaseModel, ConfigDict, Field
+from pydantic.alias_generators import to_camel
+
+from rackstream.domain.signing.codec import to_hex
+
+Hash = Annotated[str, Field(pattern="^0x[0-9a-f]{64}$", examples=["0x" + "5d" * 32])]
+Account = Annotated[
+    str,
+    Field(pattern="^0x[0-9a-fA-F]{40}$", examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"]),
+]
+BigInteger = Annotated[str, Field(pattern="^[0-9]+$")]
+Bps = Annotated[int, Field(ge=0, le=10_000)]
+
+
+class Model(BaseModel):
+    """A response model; its JSON fields are in camelCase."""
+
+    model_config = ConfigDict(alias_generator=to_camel, populate_by_name=True, frozen=True)
+
+
+class AnswerBlock(Model):
+    """The final block to which all figures of an answer belong."""
+
+    number: int
+    hash: Hash
+    time: int = Field(description="Unix seconds.")
+
+
+class BlockHeader(Protocol):
+    """A block, from the chain or the index."""
+
+    @property
+    def number(self) -> int: ...
+
+    @property
+    def hash(self) -> bytes: ...
+
+    @property
+    def time(self) -> int:
+        """Unix seconds."""
+
+
+def answer_block(block: BlockHeader) -> AnswerBlock:
+    return AnswerBlock(number=block.number, hash=to_hex(block.hash), time=block.time)

@@ -1,1 +1,0 @@
-"""The pages' figures as JSON, for programs."""
