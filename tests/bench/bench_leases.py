@@ -15,7 +15,7 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.features.leases.reader.statements import StatementCollector
-from rackstream.keeper.lease_tasks import PARALLEL_LEASES
+from rackstream.features.leases.tasks import PARALLEL_LEASES
 from rackstream.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
 from tests.bench.tables import FOLDER, WIDTH, Table
 from tests.support.database import postgres

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import closing
+from functools import partial
 
 import structlog
 
@@ -19,6 +20,7 @@ from rackstream.chain.clock import ChainClock
 from rackstream.clock import SystemClock
 from rackstream.errors import ConfigurationError, InvalidInput, Unavailable
 from rackstream.keeper.app import create_app
+from rackstream.keeper.finders import task_finders
 from rackstream.keeper.keeper import Keeper, KeeperConfig
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
@@ -64,14 +66,11 @@ def _serve(settings: KeeperSettings) -> int:
                 if is_chain_clock
                 else SystemClock()
             ),
-            look_seconds=settings.poll_ms / 1_000,
+            poll_seconds=settings.poll_ms / 1_000,
             turn_seconds=settings.turn_s,
             interval_seconds=settings.interval_s,
-            least_usd6=settings.least_usd6,
-            least_coverage_bps=settings.least_coverage_bps,
-            reporter_urls=settings.reporters,
-            lease_hours=settings.lease_hours,
-            share_loan_hours=settings.share_loan_hours,
+            min_usd6=settings.least_usd6,
+            finders=partial(task_finders, settings),
             max_fee_per_gas=settings.max_fee_per_gas,
             day_wei=settings.day_gwei * 10**9,
         )

@@ -1,6 +1,6 @@
 """The keeper's work.
 
-1. Find what is due (`tasks`, `lease_tasks`, `share_loan_tasks`).
+1. Find what is due (`finders.py`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_seconds`.
    Whoever comes first does it, and the others find that it is no longer due.
 3. Send the transaction if the fees of the last 24 hours leave room for it, and keep it going until
@@ -13,31 +13,28 @@ stored before it is sent. Doing a task twice costs gas and moves no money twice.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 import httpx
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, NotStarted, RackstreamError, StoreUnavailable, Unavailable
-from rackstream.features.leases.contract import Leases
-from rackstream.keeper.finance_watch import FinanceWatch
-from rackstream.keeper.lease_tasks import LeaseTaskFinder
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
-from rackstream.keeper.share_loan_tasks import ShareLoanTaskFinder
-from rackstream.keeper.tasks import Task, TaskFinder
+from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.service.lifecycle import run_service
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
-from rackstream.service.transactions.sender import Sender
+from rackstream.service.transactions.sender import Call, Sender
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.database import Database, DatabaseIdentity
 from rackstream.store.transactions import TransactionState, TransactionStore
@@ -48,7 +45,7 @@ _log = structlog.get_logger(__name__)
 _DAY_MS: Final = 86_400_000
 
 _FOLLOW_SECONDS: Final = 0.5
-"""Between two looks at a transaction that is not mined yet."""
+"""Between two polls of a transaction that is not mined yet."""
 
 _NODES_SECONDS: Final = 15.0
 
@@ -62,14 +59,11 @@ class KeeperConfig:
     deployment: Deployment
     database_url: str
     clock: Clock
-    look_seconds: float
+    poll_seconds: float
     turn_seconds: int
     interval_seconds: int
-    least_usd6: int
-    least_coverage_bps: int
-    reporter_urls: tuple[str, ...]
-    lease_hours: int
-    share_loan_hours: int
+    min_usd6: int
+    finders: Callable[[TaskContext, httpx.AsyncClient], Sequence[TaskFinder]]
     max_fee_per_gas: int
     day_wei: int
 
@@ -87,42 +81,10 @@ class Keeper:
         )
         self._database = Database(config.database_url)
         self._transactions = TransactionStore(self._database)
-        self._waterfall = Waterfall(client, deployment.address_of("Waterfall"))
-        self._finder = TaskFinder(
-            client=client,
-            deployment=deployment,
-            account=self.address,
-            metrics=self.metrics,
-            interval_seconds=config.interval_seconds,
-            least_usd6=config.least_usd6,
-        )
-        self._watch = FinanceWatch(
-            client,
-            deployment,
-            metrics=self.metrics,
-            least_coverage_bps=config.least_coverage_bps,
-        )
+        self._platform = platform = Platform(client, deployment)
         self._http = httpx.AsyncClient(limits=httpx.Limits(max_connections=None))
-        self._lease_tasks: LeaseTaskFinder | None = None
-        if (leases := deployment.find(Leases.ABI)) is not None:
-            self._lease_tasks = LeaseTaskFinder(
-                Leases(client, leases.address),
-                deployment,
-                http=self._http,
-                reporter_urls=config.reporter_urls,
-                account=self.address,
-                metrics=self.metrics,
-                every_hours=config.lease_hours,
-                least_usd6=config.least_usd6,
-            )
-        self._share_loans = ShareLoanTaskFinder(
-            client,
-            deployment,
-            account=self.address,
-            metrics=self.metrics,
-            every_hours=config.share_loan_hours,
-            least_usd6=config.least_usd6,
-        )
+        context = TaskContext(platform, self.address, config.min_usd6, self.metrics.registry)
+        self._finders = config.finders(context, self._http)
         self._sender = Sender(
             account=LocalSigner(config.signer),
             client=client,
@@ -131,12 +93,11 @@ class Keeper:
             metrics=self.metrics,
             max_fee_per_gas=config.max_fee_per_gas,
         )
-        registry = ClusterRegistry(client, deployment.address_of("ClusterRegistry"))
         self._balance = BalanceForecaster(
             client=client,
             account=self.address,
             transactions=self._transactions,
-            plan=lambda: planned_day(registry, config.interval_seconds),
+            plan=lambda: planned_day(platform.registry, config.interval_seconds),
             max_fee_per_gas=config.max_fee_per_gas,
             day_limit_wei=config.day_wei,
         )
@@ -155,12 +116,7 @@ class Keeper:
                 loops={
                     "tasks": self._run,
                     # Apart from the tasks: income is distributed even if these are delayed.
-                    "search": lambda: self._repeat(self._finder.search, "the search of events"),
-                    "watch": lambda: self._repeat(self._watch.look, "the look at loans"),
-                    "leases": lambda: self._repeat(self._look_at_leases, "the look at leases"),
-                    "share-loans": lambda: self._repeat(
-                        self._share_loans.look, "the look at share loans"
-                    ),
+                    **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
                     "nodes": self._check_nodes,
                     "balance": lambda: watch_balance(
                         self._balance, self._config.clock, self.metrics
@@ -193,8 +149,7 @@ class Keeper:
     @property
     def warnings(self) -> tuple[str, ...]:
         """What people have to look at. The keeper itself can work."""
-        of_leases = self._lease_tasks.warnings if self._lease_tasks else ()
-        return self._watch.warnings + of_leases + self._share_loans.warnings
+        return tuple(warning for finder in self._finders for warning in finder.warnings)
 
     async def _start(self) -> None:
         deployment = self._config.deployment
@@ -203,7 +158,10 @@ class Keeper:
         origin = await self._client.block(deployment.contracts["Waterfall"].block)
         await self._database.bind(
             DatabaseIdentity(
-                self.address, deployment.chain_id, self._waterfall.address, Digest(origin.hash)
+                self.address,
+                deployment.chain_id,
+                self._platform.waterfall.address,
+                Digest(origin.hash),
             )
         )
         self._is_started = True
@@ -216,33 +174,27 @@ class Keeper:
             except (Unavailable, ChainError) as error:
                 _log.warning("waiting for the chain", reason=error.message)
                 is_sending = False
-            await asyncio.sleep(_FOLLOW_SECONDS if is_sending else self._config.look_seconds)
+            await asyncio.sleep(_FOLLOW_SECONDS if is_sending else self._config.poll_seconds)
 
-    async def _repeat(self, step: Callable[[], Awaitable[None]], what: str) -> None:
+    async def _search(self, loop: str) -> None:
+        finders = [finder for finder in self._finders if finder.LOOP == loop]
         while True:
-            try:
-                await step()
-            except (Unavailable, ChainError) as error:
-                _log.warning(f"{what} is delayed", reason=error.message)
-            await asyncio.sleep(self._config.look_seconds)
-
-    async def _look_at_leases(self) -> None:
-        if self._lease_tasks is not None:
-            await self._lease_tasks.look()
+            for finder in finders:
+                try:
+                    await finder.poll()
+                except (Unavailable, ChainError) as error:
+                    name = type(finder).__name__
+                    _log.warning("search is delayed", finder=name, reason=error.message)
+            await asyncio.sleep(self._config.poll_seconds)
 
     async def work(self) -> bool:
         """One step; whether a transaction is on its way."""
         await self._sender.record_outcomes()
-        due = [task async for task in self._finder.due()]
-        if self._lease_tasks is not None:
-            due += await self._lease_tasks.due()
-        due += await self._share_loans.due()
+        due = [task for finder in self._finders for task in await finder.due()]
         now = asyncio.get_running_loop().time(), self._config.clock.now()
-        self._due_since = {
-            task.call.purpose: self._due_since.get(task.call.purpose, now) for task in due
-        }
+        self._due_since = {task.purpose: self._due_since.get(task.purpose, now) for task in due}
         for task in due:
-            since = self._due_since[task.call.purpose]
+            since = self._due_since[task.purpose]
             if now[0] < since[0] + self._turn(task) or now[1] < since[1] + task.after_seconds:
                 continue
             if await self._is_mined(task):
@@ -253,7 +205,8 @@ class Keeper:
                 return False
             if task.can_wait and 2 * spent >= self._config.day_wei:
                 continue
-            await self._sender.advance(task.call)
+            assert task.step.to is not None
+            await self._sender.advance(Call(task.purpose, task.step.to, task.step.data))
             return True
         return False
 
@@ -261,13 +214,13 @@ class Keeper:
         """Seconds from when a task is due until it is this keeper's turn."""
         if self._config.turn_seconds == 0:
             return 0
-        digest = keccak256(f"{self.address}/{task.call.purpose}".encode())
+        digest = keccak256(f"{self.address}/{task.purpose}".encode())
         return int.from_bytes(digest) % self._config.turn_seconds
 
     async def _is_mined(self, task: Task) -> bool:
         # A reorganisation may have removed the block: then the task is due again.
-        await self._sender.refresh_outcomes(task.call.purpose)
-        known = await self._transactions.of(task.call.purpose)
+        await self._sender.refresh_outcomes(task.purpose)
+        known = await self._transactions.of(task.purpose)
         return any(one.state is TransactionState.MINED for one in known)
 
     async def _spent_wei(self) -> int:

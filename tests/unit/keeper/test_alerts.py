@@ -9,7 +9,14 @@ import promql_parser as promql
 import pytest
 import yaml
 
+from rackstream.chain.client import ChainClient
+from rackstream.chain.platform import Platform
+from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
+from rackstream.kit.tasks import TaskContext
+from rackstream.settings import KeeperSettings
+from rackstream.types import LOCAL_CHAIN_ID
+from tests.unit.keeper.test_tasks import DEPLOYMENT, RECORD
 
 KEEPER = Path(__file__).resolve().parents[3] / "api" / "rackstream" / "keeper"
 (GROUP,) = yaml.safe_load((KEEPER / "alerts.yaml").read_text())["groups"]
@@ -17,15 +24,10 @@ KEEPER = Path(__file__).resolve().parents[3] / "api" / "rackstream" / "keeper"
 
 def exported() -> set[str]:
     metrics = Metrics()
-    metrics.income(1, 5, 6)
-    metrics.stuck(1, 5)
-    metrics.unsettled(1, 0)
-    metrics.loan(1, "0x", 5)
-    metrics.coverage(1, 2.5, 1.25)
-    metrics.notices({(1, "0x"): 5})
-    metrics.payee_changes([1])
-    metrics.called_loans({(1, "0x"): 5})
-    return set(re.findall(r"^(rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
+    platform = Platform(ChainClient("http://127.0.0.1:1", chain_id=LOCAL_CHAIN_ID), DEPLOYMENT)
+    context = TaskContext(platform, RECORD.address, 1, metrics.registry)
+    task_finders(KeeperSettings.model_construct(), context, http=None)
+    return set(re.findall(r"^# TYPE (rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
 
 
 @pytest.mark.parametrize("rule", GROUP["rules"], ids=lambda rule: rule["alert"])

@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator
 import pytest
 from ape import chain, networks
 from ape.api import AccountAPI
+from prometheus_client import generate_latest
 
 from rackstream.chain.client import ChainClient
-from rackstream.keeper.finance_calls import FinanceCallFinder
-from rackstream.keeper.finance_watch import FinanceWatch
-from rackstream.keeper.metrics import Metrics
-from rackstream.types import Address, ClusterId
+from rackstream.features.loans.tasks import LoanTasks, LoanWatch
+from rackstream.features.offerings.tasks import OfferingTasks
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
+from tests.support.keeper import send_tasks, task_context
 from tests.support.oracle import Figures, ReporterGroup, reporter_keys
 from tests.support.raising import DAY, HARD_CAP, PRICE
 from tests.support.scenario import USD, Scenario, travel_to
@@ -54,25 +54,18 @@ class Chores:
     def __init__(self, client: ChainClient, borrowing: BorrowingRaise, keeper: AccountAPI) -> None:
         self.client = client
         self.keeper = keeper
-        self.clusters = [ClusterId(borrowing.raised.cluster_id)]
-        self.finder = FinanceCallFinder(
-            client,
-            borrowing.deployment(),
-            account=Address(str(keeper.address)),
-            least_usd6=5 * USD,
-        )
+        context = task_context(client, borrowing.deployment(), keeper.address)
+        self.finders = OfferingTasks(context), LoanTasks(context)
 
     async def due(self):
-        block = await self.client.block()
-        await self.finder.search(self.clusters, block)
-        return [call async for call in self.finder.due(self.clusters, block.time)]
+        for finder in self.finders:
+            finder.SEARCH_SECONDS = 0
+            await finder.poll()
+        return [task for finder in self.finders for task in await finder.due()]
 
     async def do(self) -> list[str]:
-        """Make all calls once; returns what they were for."""
-        calls = await self.due()
-        for call in calls:
-            self.keeper.transfer(call.to, 0, data=call.data)
-        return [call.purpose.partition("/")[0] for call in calls]
+        """Do all tasks once; returns their kinds."""
+        return send_tasks(await self.due(), self.keeper)
 
 
 @pytest.fixture
@@ -167,11 +160,8 @@ async def test_due__vehicle_fails__stops_nothing_else(
     # Every call of it reverts.
     chain.provider.make_request("anvil_setCode", [str(raised.vehicle.address), "0x5f5ffd"])
     assert await chores.due() == []
-    metrics = Metrics()
-    watch = FinanceWatch(
-        chores.client, borrowing.deployment(), metrics=metrics, least_coverage_bps=12_500
-    )
-    await watch.look()
+    watch = LoanWatch(task_context(chores.client, borrowing.deployment(), borrowing.lender), 12_500)
+    await watch.poll()
     assert watch.warnings == ()
 
 
@@ -193,9 +183,9 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
     group: ReporterGroup,
     holder: AccountAPI,
 ) -> None:
-    metrics, raised = Metrics(), borrowing.raised
-    watch = FinanceWatch(client, borrowing.deployment(), metrics=metrics, least_coverage_bps=12_500)
-    await watch.look()
+    raised = borrowing.raised
+    watch = LoanWatch(task_context(client, borrowing.deployment(), borrowing.lender), 12_500)
+    await watch.poll()
     assert watch.warnings == ()
 
     borrowing.sell([holder], [HARD_CAP])
@@ -205,13 +195,13 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
     data = raised.vehicle.windUp.encode_input(holder, 1_000 * USD, 0, bytes(32))
     borrowing.consent(raised.vehicle, data, raised.sponsor, raised.scenario.trustee)
     borrowing.consent(raised.vehicle, data, borrowing.lender)
-    await watch.look()
+    await watch.poll()
 
     late, coverage, notice = watch.warnings
     assert "is 61 days late, in default" in late
     assert "debt service coverage is 0.00, at least 1.25 is agreed" in coverage
     assert notice.endswith("Wind up the cluster with the sale of $1,000.00")
-    text = metrics.text().decode()
+    text = generate_latest(watch.context.metrics).decode()
     assert 'rackstream_keeper_debt_service_coverage{cluster="1"} 0.0' in text
     assert "rackstream_keeper_notice_ends_at_seconds{call=" in text
 
@@ -219,10 +209,8 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(
 async def test_due__payee_change_pending__neither_accepts_nor_pays_and_alerts(
     chores, borrowing, group, holder, customer
 ):
-    raised, metrics = borrowing.raised, Metrics()
-    watch = FinanceWatch(
-        chores.client, borrowing.deployment(), metrics=metrics, least_coverage_bps=12_500
-    )
+    raised = borrowing.raised
+    watch = LoanWatch(task_context(chores.client, borrowing.deployment(), borrowing.lender), 12_500)
     borrowing.sell([holder], [HARD_CAP])
     raised.measure(group)
     change = raised.offering.changePayee.encode_input(raised.cluster_id, customer)
@@ -233,9 +221,12 @@ async def test_due__payee_change_pending__neither_accepts_nor_pays_and_alerts(
     assert await chores.due() == []
     travel_to(int(chain.pending_timestamp) + 15 * DAY)
     assert await chores.due() == []
-    await watch.look()
+    await watch.poll()
     assert f"its payee is being replaced by {customer.address}" in watch.warnings[-1]
-    assert 'rackstream_keeper_payee_change_pending{cluster="1"} 1.0' in metrics.text().decode()
+    assert (
+        'rackstream_keeper_payee_change_pending{cluster="1"} 1.0'
+        in generate_latest(watch.context.metrics).decode()
+    )
 
     raised.vehicle.act(raised.offering, change, sender=holder)
     assert await chores.do() == ["pay-hardware", "accept"]

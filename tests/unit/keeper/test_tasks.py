@@ -6,9 +6,9 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.errors import ContractReverted
-from rackstream.keeper.metrics import Metrics
-from rackstream.keeper.tasks import TaskFinder
+from rackstream.features.income.tasks import DistributionTasks
 from rackstream.types import LOCAL_CHAIN_ID, Address
+from tests.support.keeper import task_context
 from tests.support.provider import CONTRACT, Provider, serving
 
 USD = 10**6
@@ -27,7 +27,6 @@ class OneCluster(ChainClient):
             contract_abi(name).functions[function].encode(arguments)[:4]: values
             for name, function, arguments, values in (
                 ("ClusterRegistry", "clusterCount", (), [1]),
-                ("MetricsOracle", "finalize", (1, 1), [0]),
                 ("Waterfall", "state", (1,), [100 * USD, self.undistributed, *[0] * 11]),
                 ("Waterfall", "distribute", (1,), [self.undistributed]),
             )
@@ -40,17 +39,10 @@ class OneCluster(ChainClient):
 async def test_due__node_without_old_events__income_is_distributed_once_an_interval() -> None:
     async with serving(Provider(event_blocks=[10], first_kept=90_000)) as (url,):
         client = OneCluster(url, chain_id=LOCAL_CHAIN_ID, origin=DEPLOYMENT.origin)
-        finder = TaskFinder(
-            client=client,
-            deployment=DEPLOYMENT,
-            account=Address(CONTRACT),
-            metrics=Metrics(),
-            interval_seconds=86_400,
-            least_usd6=USD,
-        )
-        assert len([task async for task in finder.due()]) == 1
+        finder = DistributionTasks(task_context(client, DEPLOYMENT, CONTRACT, USD), 86_400)
+        assert len(await finder.due()) == 1
 
         # Somebody has distributed, and there is new income.
         client.undistributed = 5 * USD
-        assert [task async for task in finder.due()] == []
+        assert await finder.due() == []
         await client.close()

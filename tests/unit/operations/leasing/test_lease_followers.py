@@ -18,12 +18,12 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
 from rackstream.features.leases.contract import Leases
 from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
-from rackstream.keeper.lease_tasks import LeaseTaskFinder
-from rackstream.keeper.metrics import Metrics
 from rackstream.operations.console.revenue_audit import read_hours
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
+from tests.support.keeper import send_tasks, task_context
 from tests.support.scenario import USD, travel_to_epoch
 from tests.support.versions import without_market
 from tests.unit.gateway.test_fleet import fleet, order, served_model
@@ -110,22 +110,13 @@ def keep(wait, client, record, desk, books, keeper):
         return httpx.Response(200, json=answer_of(reporter, statement, domain))
 
     def work(urls=("http://reporter",), least_usd6=5 * USD):
-        finder = LeaseTaskFinder(
-            contract,
-            record.deployment,
-            http=httpx.AsyncClient(transport=httpx.MockTransport(answer)),
-            reporter_urls=urls,
-            account=keeper.address,
-            metrics=Metrics(),
-            every_hours=3,
-            least_usd6=least_usd6,
-        )
-        wait(finder.look())
-        calls = [task.call for task in wait(finder.due())]
-        for call in calls:
-            keeper.transfer(call.to, 0, data=call.data)
+        context = task_context(contract.client, record.deployment, keeper.address, least_usd6)
+        http = httpx.AsyncClient(transport=httpx.MockTransport(answer))
+        finder = LeaseTasks(context, http, urls, every_hours=3)
+        wait(finder.poll())
+        kinds = send_tasks(wait(finder.due()), keeper)
         assert wait(finder.due()) == []
-        return [call.purpose.partition("/")[0] for call in calls]
+        return kinds
 
     return work
 

@@ -6,11 +6,12 @@ import asyncio
 
 import pytest
 from ape import chain
+from prometheus_client import generate_latest
 
 from rackstream.chain.client import ChainClient
 from rackstream.features.share_loans.reader.share_value import ShareValueReader
-from rackstream.keeper.metrics import Metrics
-from rackstream.keeper.share_loan_tasks import ShareLoanTaskFinder
+from rackstream.features.share_loans.tasks import ShareLoanTasks
+from tests.support.keeper import send_tasks, task_context
 from tests.support.marketplace import FUNDS
 from tests.support.scenario import SHARE, USD, default_spec
 from tests.support.share_loans import DAY, lend_to_ada, loans_of, of_ada, pass_days, stream_income
@@ -30,19 +31,9 @@ def client(wait):
 
 
 @pytest.fixture
-def metrics():
-    return Metrics()
-
-
-@pytest.fixture
-def finder(client, place, keeper, metrics):
-    return ShareLoanTaskFinder(
-        client,
-        place.record.deployment,
-        account=keeper.address,
-        metrics=metrics,
-        every_hours=24,
-        least_usd6=5 * USD,
+def finder(client, place, keeper):
+    return ShareLoanTasks(
+        task_context(client, place.record.deployment, keeper.address), every_hours=24
     )
 
 
@@ -52,12 +43,8 @@ def keep(wait, finder, keeper):
 
     def work(days=0.01):
         pass_days(days)
-        wait(finder.look())
-        calls = [task.call for task in wait(finder.due())]
-        for call in calls:
-            assert len(call.purpose) <= 96
-            keeper.transfer(call.to, 0, data=call.data)
-        return [call.purpose.partition("/")[0] for call in calls]
+        wait(finder.poll())
+        return send_tasks(wait(finder.due()), keeper)
 
     return work
 
@@ -86,19 +73,19 @@ def test_due__collected_within_a_day__waits(place, keep):
     assert (keep(0.9), keep(0.2)) == ([], ["collect-loan"])
 
 
-def test_due__called_loan__warns_and_lowers_daily_to_the_floor(place, keep, finder, metrics):
+def test_due__called_loan__warns_and_lowers_daily_to_the_floor(place, keep, finder):
     lend_to_ada(place)
     place.run(of_ada(place, "--call"), place.mira)
     assert keep(7.5) == []
     assert f"to {place.ada.address} in cluster 1 is called" in finder.warnings[0]
-    assert f'borrower="{place.ada.address}"' in metrics.text().decode()
+    assert f'borrower="{place.ada.address}"' in generate_latest(finder.context.metrics).decode()
 
     assert [keep(1) for _ in range(10)] == [["lower-price"]] * 8 + [[]] * 2
     assert loans_of(place).saleOf(1, place.ada)[0] == 15_099_495
 
     place.run(of_ada(place, "--withdraw-call"), place.mira)
     assert (keep(), finder.warnings) == ([], ())
-    assert "borrower=" not in metrics.text().decode()
+    assert "borrower=" not in generate_latest(finder.context.metrics).decode()
 
 
 def test_due__lender_is_no_longer_blocked__pays_it(place, keep):

@@ -1,0 +1,84 @@
+"""The keeper distributes a cluster's income once in each interval, if enough would move."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.block_time import Span
+from rackstream.errors import EventsUnavailable
+from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.types import ClusterId
+
+LOOKBACK: Final = Span(100_000, 1)
+"""Searched for a cluster's last distribution after a start: more than a day."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Distribution:
+    """A cluster's last known distribution: the total split by then, and its Unix second."""
+
+    split_usd6: int
+    at: int
+
+
+class DistributionTasks(TaskFinder):
+    def __init__(self, context: TaskContext, interval_seconds: int) -> None:
+        super().__init__(context)
+        self._interval_seconds = interval_seconds
+        self._waterfall = self.platform.waterfall
+        self._distributions: dict[ClusterId, _Distribution] = {}
+        self._distributed_at = context.gauge(
+            "distributed_at_seconds",
+            "Unix second of a cluster's last distribution of income, by whomever.",
+            "cluster",
+        )
+        self._undistributed = context.gauge(
+            "undistributed_usd6",
+            "Income that waits for the next distribution, in 10⁻⁶ dollars.",
+            "cluster",
+        )
+
+    async def due(self) -> list[Task]:
+        tasks = [await self._task(cluster_id) for cluster_id in await self.context.clusters()]
+        return [task for task in tasks if task]
+
+    async def _task(self, cluster_id: ClusterId) -> Task | None:
+        state = await self._waterfall.state(cluster_id)
+        if state.received == 0:
+            return None
+        split = state.received - state.undistributed
+        now = (await self.platform.client.block()).time
+        last = self._distributions.get(cluster_id)
+        if last is None or last.split_usd6 != split:
+            # Somebody has distributed since the last poll.
+            last = _Distribution(split, await self._find_last_time(cluster_id))
+            self._distributions[cluster_id] = last
+        self._undistributed.labels(cluster_id).set(state.undistributed)
+        self._distributed_at.labels(cluster_id).set(last.at)
+        if now - last.at < self._interval_seconds:
+            return None
+        text = f"Distribute the income of cluster {cluster_id}."
+        step = self._waterfall.step("distribute", cluster_id, text=text)
+        # Reports release money from the escrow, which moves even without new income.
+        for_holders = await self.context.simulate(step)
+        if for_holders is None or max(state.undistributed, for_holders) < self.context.min_usd6:
+            return None
+        return Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)
+
+    async def _find_last_time(self, cluster_id: ClusterId) -> int:
+        """When a cluster's income was last distributed; the start of the search if it was not."""
+        client = self.platform.client
+        newest = await client.block()
+        first = max(newest.number - await client.blocks_in(LOOKBACK), 0)
+        events = self._waterfall.newest_first(
+            ["IncomeDistributed"], from_block=first, first_indexed=cluster_id
+        )
+        try:
+            last = await anext(events, None)
+        except EventsUnavailable:
+            if cluster_id in self._distributions:
+                # It is newer than the last poll.
+                return newest.time
+            last = None
+        return (await client.block(first if last is None else last.log.block_number)).time

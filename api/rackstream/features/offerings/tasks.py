@@ -1,0 +1,200 @@
+"""The keeper's tasks for offerings.
+
+| task | due when |
+|---|---|
+| allot shares | the offering has closed, for seven days; refused investors are tried once a day |
+| test the hardware | the test is over, and money waits for it |
+| pay for the hardware | the contract would pay enough |
+| refund investors | the contract would pay enough to one of them |
+
+While a change of the payee is pending, the hardware is neither tested nor paid for: the contracts
+would pay the old payee.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from itertools import compress
+from typing import Final
+
+import structlog
+
+from rackstream.chain.plan import Step
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.errors import ChainError
+from rackstream.features.offerings.contract import (
+    Offering,
+    OfferingState,
+    OfferingTotals,
+    Vehicle,
+    offering_in,
+)
+from rackstream.features.offerings.reader.offerings import OfferingReader
+from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.types import Address, ClusterId, Epoch
+
+_log = structlog.get_logger(__name__)
+
+MAX_ALLOTMENTS: Final = 100
+"""Investors in one transaction: about 70,000 gas each."""
+
+TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
+"""A passed test allows lending for twice as long; then the hardware is tested again."""
+
+_PARALLEL_CALLS: Final = 16
+
+
+async def for_each_offering(
+    context: TaskContext, find: Callable[[ClusterId, Vehicle], Awaitable[list[Task]]]
+) -> list[Task]:
+    """The tasks that `find` returns for each cluster with an offering and a checked Vehicle."""
+    platform, tasks = context.platform, []
+    offering = offering_in(platform.client, platform.deployment)
+    if offering is None:
+        return []
+    for cluster_id in await context.clusters():
+        try:
+            if await offering.state_of(cluster_id) is OfferingState.NONE:
+                continue
+            if (await platform.registry.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
+                # The registrar has not compared the Vehicle's code with the release's yet.
+                continue
+            vehicle = Vehicle(platform.client, (await offering.totals_of(cluster_id)).vehicle)
+            tasks += await find(cluster_id, vehicle)
+        except ChainError as error:
+            # A cluster's Vehicle is its sponsor's: it must not stop the others' income.
+            _log.warning("offering not read", cluster=cluster_id, reason=error.message)
+    return tasks
+
+
+class OfferingTasks(TaskFinder):
+    """A search plans the refunds, and finds the investors who wait for shares."""
+
+    def __init__(self, context: TaskContext) -> None:
+        super().__init__(context)
+        self._reader = OfferingReader(self.platform.client, self.platform.deployment)
+        self._pending = PendingCallReader(self.platform.deployment)
+        self._waiting: dict[ClusterId, list[Address]] = {}
+
+    @property
+    def _offering(self) -> Offering:
+        return self.platform.get(Offering)
+
+    async def search(self, block: Block) -> list[Task]:
+        if self._reader.contract is None:
+            return []
+        waiting: dict[ClusterId, list[Address]] = {}
+        refunds: list[Task] = []
+        for cluster_id in await self.context.clusters():
+            state = await self._offering.state_of(cluster_id, block=block.number)
+            totals = await self._offering.totals_of(cluster_id, block=block.number)
+            if state is OfferingState.ALLOTTING:
+                investors = await self._reader.subscribers(cluster_id, block.number)
+                waiting[cluster_id] = await self._without_shares(cluster_id, investors)
+            elif totals.escrow_usd6 >= self.context.min_usd6 and _can_refund(state, totals):
+                refunds += await self._refunds(cluster_id, block.number)
+        self._waiting = waiting
+        return refunds
+
+    async def due(self) -> list[Task]:
+        return await for_each_offering(self.context, self._of_cluster) + await super().due()
+
+    async def _without_shares(
+        self, cluster_id: ClusterId, investors: Sequence[Address]
+    ) -> list[Address]:
+        async def is_waiting(investor: Address) -> bool:
+            found = await self._offering.subscription_of(cluster_id, investor)
+            return found.shares > 0 and not found.is_allotted
+
+        return list(
+            compress(investors, await map_concurrently(is_waiting, investors, _PARALLEL_CALLS))
+        )
+
+    async def _refunds(self, cluster_id: ClusterId, block: int) -> list[Task]:
+        offering = self._offering
+
+        async def refund(investor: Address) -> Task | None:
+            amount = await offering.refundable_usd6(cluster_id, investor, block=block)
+            if amount < self.context.min_usd6:
+                return None
+            found = await offering.subscription_of(cluster_id, investor, block=block)
+            step = offering.step("refund", cluster_id, investor, text=f"Refund {investor}.")
+            return _task(f"refund/{cluster_id}/{investor}/{found.refunded_usd6}", step)
+
+        investors = await self._reader.subscribers(cluster_id, block)
+        return [task for task in await map_concurrently(refund, investors, _PARALLEL_CALLS) if task]
+
+    async def _of_cluster(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
+        block = await self.platform.client.block()
+        state = await self._offering.state_of(cluster_id)
+        totals = await self._offering.totals_of(cluster_id)
+        is_allotting = state is OfferingState.ALLOTTING
+        allotments = await self._allotments(cluster_id, block.time) if is_allotting else []
+        payments = await self._payment(cluster_id, totals, block.time)
+        if await self._is_test_wanted(state, totals, vehicle, block.time):
+            payments += await self._acceptance(vehicle, block.time)
+        if payments and pending_payee(await self._pending.read(vehicle, block.number)):
+            return allotments
+        return allotments + payments
+
+    async def _allotments(self, cluster_id: ClusterId, now: int) -> list[Task]:
+        """The holding rules may refuse an investor today and admit them tomorrow."""
+        # Another keeper may have made the allotment since the search.
+        waiting = await self._without_shares(cluster_id, self._waiting.get(cluster_id, []))
+        self._waiting[cluster_id] = waiting
+        tasks = []
+        for first in range(0, len(waiting), MAX_ALLOTMENTS):
+            investors = waiting[first : first + MAX_ALLOTMENTS]
+            digest = keccak256("/".join(investors).encode()).hex()
+            text = f"Allot the shares of cluster {cluster_id}."
+            step = self._offering.step("allot", cluster_id, investors, text=text)
+            if await self.context.simulate(step) is not None:
+                tasks.append(_task(f"allot/{cluster_id}/{now // SECONDS_A_DAY}/{digest}", step))
+        return tasks
+
+    async def _payment(self, cluster_id: ClusterId, totals: OfferingTotals, now: int) -> list[Task]:
+        if await self._offering.releasable_usd6(cluster_id) < self.context.min_usd6:
+            return []
+        payee = (await self._offering.terms_of(cluster_id)).payee
+        # The same amount can be due again after the payee has returned it.
+        purpose = f"pay-hardware/{cluster_id}/{payee}/{totals.released_usd6}/{now // SECONDS_A_DAY}"
+        text = f"Pay {payee} for the hardware of cluster {cluster_id}."
+        step = self._offering.step("release", cluster_id, text=text)
+        return [] if await self.context.simulate(step) is None else [_task(purpose, step)]
+
+    async def _is_test_wanted(
+        self, state: OfferingState, totals: OfferingTotals, vehicle: Vehicle, now: int
+    ) -> bool:
+        """Whether a passed test lets money flow: from the escrow, or from lenders."""
+        if state is OfferingState.SOLD and totals.accepted_gpus < totals.planned_gpus:
+            return True
+        for address in await vehicle.facilities():
+            if now < (await self.platform.contract("Facility", address).read("loan")).startsAt:
+                return now >= (await vehicle.hardware()).passed_at + TEST_VALID_SECONDS
+        return False
+
+    async def _acceptance(self, vehicle: Vehicle, now: int) -> list[Task]:
+        last = Epoch(await vehicle.test_ends_with())
+        step = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
+        passed = await self.context.simulate(step)
+        # A failed test starts again. One that has just ended may still pass some hours later.
+        if passed or (passed == 0 and now >= epoch_end(last) + SECONDS_A_DAY):
+            return [_task(f"accept/{vehicle.address}/{last}", step)]
+        return []
+
+
+def _task(purpose: str, step: Step) -> Task:
+    return Task(purpose, step, can_wait=True)
+
+
+def _can_refund(state: OfferingState, totals: OfferingTotals) -> bool:
+    """Whether there can be a refund at all, so that the investors need not be asked."""
+    is_unissued = totals.subscribed_shares > totals.issued_shares
+    return state in (OfferingState.SETTLED, OfferingState.FAILED) or (
+        state is OfferingState.SOLD and is_unissued
+    )

@@ -1,0 +1,36 @@
+"""The keeper forwards stuck payments that are large enough."""
+
+from __future__ import annotations
+
+from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
+from rackstream.chain.views import Block
+from rackstream.formatting import dollars
+from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+
+
+class StuckPaymentTasks(TaskFinder):
+    def __init__(self, context: TaskContext) -> None:
+        super().__init__(context)
+        self._payments = StuckPaymentFinder(self.platform.client, self.platform.deployment)
+        self._stuck = context.gauge(
+            "stuck_usd6",
+            "Payments that should have reached a cluster's waterfall, in 10⁻⁶ dollars.",
+            "cluster",
+        )
+
+    async def search(self, block: Block) -> list[Task]:
+        """Leaves out payments whose gateway still has time to report."""
+        await self._payments.follow(await self.context.settled(block))
+        stuck = []
+        for cluster_id in await self.context.clusters():
+            payments = await self._payments.find(cluster_id)
+            late = [payment for payment in payments if payment.open_at <= block.time]
+            self._stuck.labels(cluster_id).set(sum(payment.amount_usd6 for payment in late))
+            stuck += late
+        min_usd6 = self.context.min_usd6
+        return [self._task(payment) for payment in stuck if payment.amount_usd6 >= min_usd6]
+
+    def _task(self, payment: StuckPayment) -> Task:
+        text = f"Forward {dollars(payment.amount_usd6)} from {payment.place}."
+        contract = self.platform.contract(payment.contract)
+        return Task(payment.id, contract.step(payment.function, *payment.arguments, text=text))

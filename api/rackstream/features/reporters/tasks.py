@@ -1,0 +1,22 @@
+"""The keeper finalises figures whose dispute window is over, unless a reporter does."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskFinder
+
+MAX_EPOCHS: Final = 48
+"""Finalised in one transaction: about 20,000 gas each."""
+
+
+class FinalizeTasks(TaskFinder):
+    async def due(self) -> list[Task]:
+        oracle, tasks = self.platform.oracle, []
+        for cluster_id in await self.context.clusters():
+            if await oracle.finalizable(cluster_id, MAX_EPOCHS):
+                epoch = await oracle.resolved_epoch(cluster_id)
+                text = f"Finalise the figures of cluster {cluster_id}."
+                step = oracle.step("finalize", cluster_id, MAX_EPOCHS, text=text)
+                tasks.append(Task(f"finalize/{cluster_id}/{epoch}", step, REPORTERS_SECONDS))
+        return tasks

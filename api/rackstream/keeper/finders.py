@@ -1,0 +1,35 @@
+"""Everything that a keeper does."""
+
+from __future__ import annotations
+
+import httpx
+
+from rackstream.features.clusters.tasks import SpecTasks
+from rackstream.features.income.tasks import DistributionTasks
+from rackstream.features.leases.tasks import LeaseTasks
+from rackstream.features.loans.tasks import LoanTasks, LoanWatch
+from rackstream.features.offerings.tasks import OfferingTasks
+from rackstream.features.payments.tasks import StuckPaymentTasks
+from rackstream.features.reporters.tasks import FinalizeTasks
+from rackstream.features.share_loans.tasks import ShareLoanTasks
+from rackstream.features.shares.tasks import ExpiredPledgeTasks
+from rackstream.kit.tasks import TaskContext, TaskFinder
+from rackstream.settings import KeeperSettings
+
+
+def task_finders(
+    settings: KeeperSettings, context: TaskContext, http: httpx.AsyncClient
+) -> list[TaskFinder]:
+    """The tasks of earlier finders are sent first."""
+    return [
+        FinalizeTasks(context),
+        SpecTasks(context),
+        DistributionTasks(context, settings.interval_s),
+        OfferingTasks(context),
+        LoanTasks(context),
+        LoanWatch(context, settings.least_coverage_bps),
+        StuckPaymentTasks(context),
+        ExpiredPledgeTasks(context),
+        LeaseTasks(context, http, settings.reporters, settings.lease_hours),
+        ShareLoanTasks(context, settings.share_loan_hours),
+    ]

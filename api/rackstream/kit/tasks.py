@@ -1,0 +1,132 @@
+"""The keeper's tasks: transactions that anybody may send and somebody must.
+
+A feature's `tasks.py` subclasses `TaskFinder`, and `keeper/finders.py` lists the subclass. Finders
+simulate their steps, so that they repeat no rule of the contracts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import ClassVar, Final
+
+import structlog
+from prometheus_client import CollectorRegistry, Gauge
+
+from rackstream.chain.block_time import SETTLED
+from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.errors import ContractReverted
+from rackstream.types import Address, ClusterId
+
+_log = structlog.get_logger(__name__)
+
+REPORTERS_SECONDS: Final = 600
+"""How long a keeper leaves a task to the reporters."""
+
+_MAX_DUE: Final = 32
+"""A finder's planned tasks that are simulated before each transaction. The others follow later."""
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A step that is due."""
+
+    purpose: str
+    """The same for every attempt, and different once the task is due again. At most 96 characters.
+    The part before the first `/` names the task in metrics."""
+
+    step: Step
+
+    after_seconds: int = 0
+    """How long others have to do it first."""
+
+    can_wait: bool = False
+    """It is sent only while half of the daily budget is left."""
+
+
+@dataclass(frozen=True, slots=True)
+class TaskContext:
+    """`account` pays for the gas. Payments below `min_usd6` are not worth a transaction."""
+
+    platform: Platform
+    account: Address
+    min_usd6: int
+    metrics: CollectorRegistry
+
+    def gauge(self, name: str, description: str, *labels: str) -> Gauge:
+        """Export the metric `rackstream_keeper_<name>`."""
+        return Gauge(f"rackstream_keeper_{name}", description, labels, registry=self.metrics)
+
+    async def clusters(self) -> list[ClusterId]:
+        count = await self.platform.registry.cluster_count()
+        return [ClusterId(number) for number in range(1, count + 1)]
+
+    async def settled(self, block: Block) -> int:
+        """The newest block whose events are safe from a reorganisation."""
+        return block.number - await self.platform.client.blocks_in(SETTLED)
+
+    async def simulate(self, step: Step) -> int | None:
+        """The number that a step would return, 0 if it returns none. None if it would revert."""
+        assert step.to is not None
+        try:
+            answer = await self.platform.client.call(step.to, step.data, sender=self.account)
+        except ContractReverted as revert:
+            _log.debug("not due", task=step.text, why=revert.message)
+            return None
+        return int.from_bytes(answer[:32])
+
+
+class TaskFinder:
+    """Finds tasks of one kind. Override `due` if that takes a few calls, and `search` if it is slow.
+
+    All methods raise Unavailable or ChainError. The keeper then calls them again later.
+    """
+
+    SEARCH_SECONDS: ClassVar[int] = 600
+    """Between two searches, by the chain's clock."""
+
+    LOOP: ClassVar[str] = "search"
+    """The background loop that runs `search`. Finders in the same loop take turns."""
+
+    def __init__(self, context: TaskContext) -> None:
+        self.context = context
+        self.platform = context.platform
+        self.warnings: tuple[str, ...] = ()
+        self.planned: dict[str, Task] = {}
+        self._searched_at = 0
+
+    async def search(self, block: Block) -> Iterable[Task]:
+        """Slow work, such as reading events. It delays no transaction. Returns planned tasks."""
+        return ()
+
+    async def due(self) -> list[Task]:
+        """The tasks to send now; called before each transaction.
+
+        By default, the planned tasks that the contracts accept. The others are dropped.
+        """
+        due: list[Task] = []
+        planned = self.planned
+        for task in sorted(planned.values(), key=lambda task: (task.can_wait, task.after_seconds)):
+            if len(due) == _MAX_DUE:
+                break
+            if await self.context.simulate(task.step) is None:
+                planned.pop(task.purpose, None)
+            else:
+                due.append(task)
+        return due
+
+    async def poll(self) -> None:
+        """Search again, unless the last search is younger than SEARCH_SECONDS."""
+        block = await self.platform.client.block()
+        if not 0 <= block.time - self._searched_at < self.SEARCH_SECONDS:
+            self.planned = {task.purpose: task for task in await self.search(block)}
+            self._searched_at = block.time
+
+    def warn(self, event: str, warnings: Sequence[str]) -> None:
+        """Replace this finder's warnings in `/readyz`, and log the new ones as `event`."""
+        for warning in warnings:
+            if warning not in self.warnings:
+                _log.warning(event, reason=warning)
+        self.warnings = tuple(warnings)
