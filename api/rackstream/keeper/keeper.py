@@ -177,7 +177,7 @@ class Keeper:
             await asyncio.sleep(_FOLLOW_SECONDS if is_sending else self._config.poll_seconds)
 
     async def _search(self, loop: str) -> None:
-        finders = [finder for finder in self._finders if finder.LOOP == loop]
+        finders = [finder for finder in self._finders if loop == finder.LOOP]
         while True:
             for finder in finders:
                 try:

@@ -79,7 +79,7 @@ class TaskContext:
 
 
 class TaskFinder:
-    """Finds tasks of one kind. Override `due` if that takes a few calls, and `search` if it is slow.
+    """Finds tasks of one kind. Override `due` for a few calls, and `search` for slow work.
 
     All methods raise Unavailable or ChainError. The keeper then calls them again later.
     """

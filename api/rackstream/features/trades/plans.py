@@ -215,7 +215,7 @@ class TradePlanner:
 
     async def _simulate(self, step: Step, sender: Address) -> None:
         try:
-            await self._client.call(step.to, step.data, sender=sender, block=NEXT_BLOCK)
+            await self._client.call(self.market.address, step.data, sender=sender, block=NEXT_BLOCK)
         except ContractReverted as refusal:
             raise TradeRefused(explain(refusal).sentence, value=sender) from refusal
 
