@@ -110,6 +110,7 @@ async def payments_page(request: Request, address: str, before: str | None = Non
     422,
     502,
     503,
+    tag="clusters",
 )
 async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response:
     """Totals since the start, in the order in which the levels are paid."""

@@ -37,7 +37,8 @@ class Routes:
         self.wallets = APIRouter(
             prefix="/portfolio/{address}", route_class=WalletRoute, include_in_schema=False
         )
-        self.rest = APIRouter(tags=[tag])
+        self.rest = APIRouter()
+        self._tag = tag
 
     @cached_property
     def examples(self) -> dict[str, Any]:
@@ -53,7 +54,7 @@ class Routes:
         return self.wallets.get(path)
 
     def api(
-        self, path: str, model: type[BaseModel], summary: str, *errors: int
+        self, path: str, model: type[BaseModel], summary: str, *errors: int, tag: str = ""
     ) -> Callable[[_Endpoint], _Endpoint]:
         """A route that returns `answer` of a `model`, or a problem with one of these statuses."""
         responses: dict[int | str, dict[str, Any]] = {
@@ -64,7 +65,13 @@ class Routes:
 
         def add(endpoint: _Endpoint) -> _Endpoint:
             self.rest.head(path, include_in_schema=False)(endpoint)
-            get = self.rest.get(path, summary=summary, response_model=model, responses=responses)
+            get = self.rest.get(
+                path,
+                summary=summary,
+                tags=[tag or self._tag],
+                response_model=model,
+                responses=responses,
+            )
             return get(endpoint)
 
         return add
@@ -77,4 +84,6 @@ class Routes:
             200: {"content": {MEDIA_TYPE: {"schema": {"type": "string"}, "example": example}}},
             **problems(*errors),
         }
-        return self.rest.get(path, summary=summary, response_class=Response, responses=responses)
+        return self.rest.get(
+            path, summary=summary, tags=[self._tag], response_class=Response, responses=responses
+        )
