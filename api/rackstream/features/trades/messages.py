@@ -26,7 +26,7 @@ REVERTS: Final[Reverts] = {
     "ShareMarket_OwnOffer": OWN_OFFER,
     "OfferBook_NotOpen": NOT_OPEN,
     "OfferBook_Expired": EXPIRED,
-    "OfferBook_NotEnoughLeft": "The offer does not have that much left.",
+    "OfferBook_NotEnoughLeft": "Somebody else took from this offer first, or it has less left.",
     "OfferBook_NotTheTaker": "This offer is reserved for {taker}.",
     "OfferBook_NotTheMaker": "Only its maker can cancel an offer.",
     "OfferBook_AlreadyPosted": "This offer was already posted.",

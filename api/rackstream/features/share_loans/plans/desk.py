@@ -57,8 +57,8 @@ class ShareLoanDesk:
         reader = reader or ShareLoanReader(client, deployment)
         if reader.contract is None:
             raise NotFound(
-                f"Chain {deployment.chain_id} has no loans against shares."
-                " `rackstream run deploy` adds them."
+                "This deployment has no loans against shares. `rackstream platform deploy`"
+                " adds them."
             )
         moment = await ChainMoment.next(client)
         book = await reader.book(moment.block)
