@@ -19,6 +19,14 @@ from rackstream.localnet.anvil import rpc
 
 ROOT = Path(__file__).resolve().parents[2]
 
+# Forked services have the command line of the fork server, and a name of their own.
+_MODULES = {
+    "reporter": "rackstream.oracle",
+    "agent": "rackstream.agent",
+    "gateway": "rackstream.gateway",
+    "upstream": "rackstream.ngram",
+}
+
 
 @dataclass
 class Command:
@@ -49,11 +57,14 @@ class Command:
             return None
 
     def pids(self, word: str) -> list[int]:
-        """Process ids of its children whose command line has this word, oldest first."""
+        """Process ids of its children that run this program or module, oldest first."""
         found: list[tuple[float, int]] = []
-        for child in psutil.Process(self.process.pid).children():
+        for child in psutil.Process(self.process.pid).children(recursive=True):
             try:
-                if any(word in part for part in child.cmdline()):
+                command = child.cmdline()
+                if "rackstream.localnet.fork_server" in command:
+                    command = [_MODULES.get(child.name().partition("-")[0], "")]
+                if any(Path(part).name == word for part in command):
                     found.append((child.create_time(), child.pid))
             except psutil.NoSuchProcess:
                 # It ended between being listed and being asked.

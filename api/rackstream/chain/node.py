@@ -32,6 +32,10 @@ from rackstream.errors import (
 
 PAUSE_SECONDS = 0.2
 
+# Shorter than servers keep an idle connection: one that the node closes just as it is used again
+# would look like a node that is down.
+_KEEP_ALIVE_SECONDS = 1.0
+
 Result = TypeVar("Result")
 
 
@@ -118,10 +122,8 @@ class Node:
     async def _post(self, method: str, parameters: Sequence[object]) -> Any:
         """The whole JSON-RPC response to one HTTP request."""
         if self._session is None:
-            # Connections are not reused: one that the node has closed in the meantime would look
-            # like a node that is down.
             self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(force_close=True),
+                connector=aiohttp.TCPConnector(keepalive_timeout=_KEEP_ALIVE_SECONDS),
                 timeout=aiohttp.ClientTimeout(total=self._timeout_seconds),
             )
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}

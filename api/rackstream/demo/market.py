@@ -38,7 +38,7 @@ TRADED_SHARES = 50_000
 _MAX_LEASED_GPUS = 3_000
 """A third of their ids fit into one transaction of `LocalChain`."""
 _PATIENCE_SECONDS = 180.0
-_POLL_SECONDS = 0.2
+_POLL_SECONDS = 0.05
 
 
 def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:

@@ -15,7 +15,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -49,6 +50,8 @@ from rackstream.localnet.anvil import Anvil
 from rackstream.localnet.anvil_installation import ensure_anvil
 from rackstream.localnet.cluster_setup import LocalCluster
 from rackstream.localnet.inference_customers import InferenceCustomers
+from rackstream.localnet.journaled_anvil import JournaledAnvil
+from rackstream.localnet.launcher import Launcher
 from rackstream.localnet.local_chain import LocalChain
 from rackstream.localnet.local_financing import OFFERING_SECONDS
 from rackstream.localnet.postgres import Postgres
@@ -56,10 +59,11 @@ from rackstream.localnet.processes import (
     Supervisor,
     free_ports,
     run_stopped_by_signals,
+    signals_deferred,
     stopped_by_signals,
 )
 from rackstream.localnet.request_plan import MAX_TOKENS, RequestPlan, plan_requests
-from rackstream.localnet.services import GatewayOptions, ServiceProcesses, Telemetry
+from rackstream.localnet.services import GatewayOptions, ServiceProcesses, Telemetry, database_name
 from rackstream.localnet.workspace import Workspace, claimed, clear
 from rackstream.logs import redact_libraries
 from rackstream.operations.failures import describe_error
@@ -148,9 +152,11 @@ def _run(
     options: DemoOptions, workspace: Workspace, console: Console, started: float
 ) -> DemoResult:
     display = ProgressDisplay(console)
-    with claimed(workspace), display.progress, Supervisor(display.say) as supervisor:
+    with claimed(workspace), display.progress, ExitStack() as ending:
         for folder in (workspace.logs, workspace.state):
             clear(folder)
+        launcher = ending.enter_context(Launcher(workspace.logs / "launcher.log"))
+        supervisor = ending.enter_context(Supervisor(display.say))
         task = display.task("reading the traces", 2)
         with _named(options.trace):
             trace = read(options.trace, options.trace_layout)
@@ -164,9 +170,9 @@ def _run(
             plan = plan_requests(requests, epochs, options.an_hour)
         display.step(task, f"{len(trace.series):,} GPUs, {len(plan.requests):,} requests")
 
-        task = display.task("starting chain and database", 2)
+        task = display.task("starting the chain", 1)
         ensure_anvil(display.say)
-        anvil = Anvil(
+        anvil = JournaledAnvil(
             free_ports(1)[0],
             workspace.state / "anvil.json",
             workspace.logs / "anvil.log",
@@ -176,9 +182,6 @@ def _run(
         anvil.start()
         supervisor.add(anvil)
         display.step(task, "anvil")
-        postgres = Postgres(workspace.state / "postgres")
-        supervisor.start(postgres)
-        display.step(task, "PostgreSQL")
 
         gateway_port, upstream_port = free_ports(2)
         gateway = GatewayOptions(
@@ -191,10 +194,13 @@ def _run(
             # Safe, because no other gateway can collect these customers' balances first.
             credit_usd6=cluster_setup.INFERENCE_FUNDS_USD6,
         )
-        opened = _open(trace, anvil, anchor, epochs, workspace, gateway, display, options)
+        postgres = Postgres(workspace.state / "postgres")
+        with _meanwhile(lambda: _start_database(postgres, supervisor)):
+            opened = _open(trace, anvil, anchor, epochs, workspace, gateway, display, options)
         stack = ServiceProcesses(
             opened,
             supervisor,
+            launcher,
             rpc_url=anvil.url,
             deployments=workspace.state / "deployments",
             folder=workspace.state,
@@ -228,6 +234,26 @@ def _run(
             restarts=dict(supervisor.restarts),
             seconds=time.monotonic() - started,
         )
+
+
+@contextmanager
+def _meanwhile(work: Callable[[], None]) -> Iterator[None]:
+    """Do `work` in a thread during the block. Waits for its end, even after an interrupt."""
+    pool = ThreadPoolExecutor(1)
+    try:
+        done = pool.submit(work)
+        yield
+    finally:
+        with signals_deferred():
+            pool.shutdown()
+    done.result()
+
+
+def _start_database(postgres: Postgres, supervisor: Supervisor) -> None:
+    postgres.start()
+    supervisor.add(postgres)
+    for account in (*dev_accounts.REPORTERS, dev_accounts.GATEWAY):
+        postgres.url(database_name(account))
 
 
 def _anchor(trace: Trace) -> int:

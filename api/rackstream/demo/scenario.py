@@ -18,7 +18,7 @@ For each epoch of the trace:
 
 The node can die at any time and restart from its newest checkpoint. Anything with a deadline is
 therefore in a checkpoint before the clock moves on: x402 payments, which are valid for a minute,
-and reports. Extra blocks after each checkpoint make collections final for the gateway.
+and reports. Extra blocks after each report make collections final for the gateway.
 
 After the last epoch the scenario waits until everything is on chain. Then the services stop, and
 two days pass in which the stream runs out and all holders and lenders claim.
@@ -54,18 +54,16 @@ RUN_OUT_SECONDS = 2 * 86_400
 """Longer than any stream, which takes a day rounded up to a multiple of four hours."""
 RUN_OUT_STEP_SECONDS = 4 * 3_600
 
-_BLOCKS_ON_TOP = 64
-"""Empty blocks after each checkpoint: more than transactions mine until the next one."""
-_REQUESTS_A_CHECKPOINT = 150
-"""Requests between two checkpoints. Fifteen of them are paid by x402, with up to two transactions
-each; vouchers are collected once a second."""
-CONFIRMATIONS = 2 * _BLOCKS_ON_TOP
-"""Blocks until a collection is final for the gateway. Blocks mined while a checkpoint is written
-are not in it, and must not be final before the next one.
-"""
+CONFIRMATIONS = 32
+"""Blocks until a collection is final for the gateway. Fewer are mined between two checkpoints, so
+a crash cannot lose a final one."""
+_BLOCKS_ON_TOP = 20
+"""Empty blocks after each report. With the hour's transactions, they make its collections final."""
+_REQUESTS_A_CHECKPOINT = 100
+"""Ten of them are paid by x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
-_POLL_SECONDS = 0.05
+_POLL_SECONDS = 0.03
 _NUDGE_SECONDS = 20
 _SAMPLES_A_SECOND = 3_000
 """Samples that four reporters on two cores can process, at least. Time limits depend on it."""
@@ -170,6 +168,7 @@ class DemoScenario:
                 await self._kept(self._until_settled)
             await self._perform_until(epoch_end(Epoch(epoch)))
             await self._kept(partial(self._until_final, epoch))
+            await self._confirm()
             if epoch == self.epochs[-1]:
                 await self._until_collected()
             if self.market is None:
@@ -183,6 +182,7 @@ class DemoScenario:
                 if 2 * (number + 1) >= len(self.epochs):
                     await self.share_loan.borrow()
             await self._look(epoch)
+            await self.chain.checkpoint()
         self.final_cost_usd6, _ = await self.chain.retry(
             lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
         )
@@ -223,9 +223,14 @@ class DemoScenario:
         while True:
             generation = self.chain.node.generation
             await reach()
-            await self.chain.checkpoint(_BLOCKS_ON_TOP)
+            await self.chain.checkpoint()
             if self.chain.node.generation == generation:
                 return
+
+    async def _confirm(self) -> None:
+        """Mine empty blocks, between two checkpoints."""
+        await self.chain.checkpoint(_BLOCKS_ON_TOP)
+        await self.chain.checkpoint()
 
     # -- acts -------------------------------------------------------------------------------------
 
@@ -312,7 +317,7 @@ class DemoScenario:
         all receipts have proofs."""
         deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
         while True:
-            await self.chain.checkpoint(_BLOCKS_ON_TOP)
+            await self._confirm()
             self.charged = await self.customers.charged()
             waiting = await self.chain.retry(
                 lambda: self.stablecoin.balance_of(self.opened.settler)

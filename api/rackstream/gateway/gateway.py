@@ -292,7 +292,7 @@ class Gateway:
                     "leases": lambda: self._lease_monitor.run(self._config.clock),
                     "models": self.model_info.run,
                     "collect": self._collector.run,
-                    "settle": self._batch_settler.run,
+                    "settle": lambda: self._batch_settler.run(self._config.poll_seconds),
                     "refund": self._refund_sender.run,
                     "lock": self._channel_locks.run,
                     "nodes": self._check_nodes,
@@ -363,6 +363,8 @@ class Gateway:
         """The refund for a payment that was settled externally; None for other payments. Raises
         StoreUnavailable.
         """
+        if stored.collection_id is not None:
+            return None
         payment = await self._exact_payments.by_receipt(stored.hash)
         if payment is None or payment.state is not PaymentState.EXTERNAL:
             return None

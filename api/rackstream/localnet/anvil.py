@@ -13,6 +13,7 @@ import json
 import os
 import shutil
 import threading
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -35,26 +36,45 @@ class RpcRefused(Exception):
 
 def rpc(port: int, method: str, *parameters: object, timeout: float = _TIMEOUT_SECONDS) -> Any:
     """One JSON-RPC request to a node on this machine. Raises NodeGone or RpcRefused."""
-    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)})
+    return _result(method, _post(port, _request(method, parameters, 1), timeout))
+
+
+def rpc_batch(port: int, method: str, calls: Sequence[Sequence[object]]) -> list[Any]:
+    """The results of one method for several lists of parameters. Raises as `rpc`."""
+    if not calls:
+        return []
+    requests = [_request(method, parameters, number) for number, parameters in enumerate(calls)]
+    answers = _post(port, requests, _TIMEOUT_SECONDS)
+    return [_result(method, answer) for answer in sorted(answers, key=lambda one: one["id"])]
+
+
+def _request(method: str, parameters: Sequence[object], number: int) -> dict[str, object]:
+    return {"jsonrpc": "2.0", "id": number, "method": method, "params": list(parameters)}
+
+
+def _post(port: int, body: object, timeout: float) -> Any:
     connection = http.client.HTTPConnection(HOST, port, timeout=timeout)
     try:
-        connection.request("POST", "/", body, {"Content-Type": "application/json"})
-        answer = json.loads(connection.getresponse().read())
+        connection.request("POST", "/", json.dumps(body), {"Content-Type": "application/json"})
+        return json.loads(connection.getresponse().read())
     except (OSError, http.client.HTTPException, ValueError) as error:
         raise NodeGone(f"the node on port {port} does not answer: {error}") from error
     finally:
         connection.close()
+
+
+def _result(method: str, answer: Any) -> Any:
     if "error" in answer:
         raise RpcRefused(f"{method}: {answer['error'].get('message', answer['error'])}")
     return answer["result"]
 
 
-def newest_time(state: Path) -> int:
-    """The time of the newest block in a checkpoint, in Unix seconds. Raises OSError, or ValueError
+def newest_block(state: Path) -> tuple[int, int]:
+    """The number and Unix time of the newest block in a checkpoint. Raises OSError, or ValueError
     if the file is not a checkpoint."""
     try:
-        blocks = json.loads(state.read_bytes())["blocks"]
-        return max(int(block["header"]["timestamp"], 16) for block in blocks)
+        headers = [block["header"] for block in json.loads(state.read_bytes())["blocks"]]
+        return max((int(one["number"], 16), int(one["timestamp"], 16)) for one in headers)
     except (KeyError, TypeError, ValueError) as error:
         raise ValueError(f"{state} is not a checkpoint of anvil: {error!r}") from error
 
@@ -67,6 +87,8 @@ class Anvil:
     """
 
     name = "anvil"
+    options: Sequence[str] = ()
+    """More arguments for its command line."""
 
     def __init__(
         self,
@@ -91,7 +113,6 @@ class Anvil:
         self._state = state
         self._history = state.with_suffix(".history")
         self._genesis_time = genesis_time
-        self._newest_time = genesis_time
         self._confirmations = confirmations
         self._accounts = accounts
         self._checkpointing = threading.Lock()
@@ -103,12 +124,12 @@ class Anvil:
         restored = self._state.exists()
         if self.generation and not restored:
             raise ProcessFailure("anvil died before its first checkpoint, so it cannot be restored")
-        if restored and not self.generation:
-            self._newest_time = newest_time(self._state)
+        # The clock of a restored chain must not go back.
+        clock = newest_block(self._state)[1] if restored else self._genesis_time
         command = [
             "anvil", "--silent", "--host", HOST, "--port", str(self.port),
             "--accounts", str(self._accounts), "--mnemonic", MNEMONIC, "--hardfork", "cancun",
-            "--timestamp", str(self._newest_time), "--cache-path", str(self._history),
+            "--timestamp", str(clock), "--cache-path", str(self._history), *self.options,
         ]  # fmt: skip
         if restored:
             command += ["--load-state", str(self._state)]
@@ -133,18 +154,18 @@ class Anvil:
     def checkpoint(self) -> None:
         """Save the current chain. Raises NodeGone if the node died."""
         with self._checkpointing:
-            dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
-            content = gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
-            self._state.parent.mkdir(parents=True, exist_ok=True)
-            fresh = self._state.with_suffix(".new")
-            with fresh.open("wb") as file:
-                file.write(content)
-                file.flush()
-                os.fsync(file.fileno())
-            os.replace(fresh, self._state)
-            # Read after the dump, so that the clock of a restored chain never goes back.
-            newest = rpc(self.port, "eth_getBlockByNumber", "latest", False)
-            self._newest_time = int(newest["timestamp"], 16)
+            self._save()
+
+    def _save(self) -> None:
+        dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
+        content = gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
+        self._state.parent.mkdir(parents=True, exist_ok=True)
+        fresh = self._state.with_suffix(".new")
+        with fresh.open("wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(fresh, self._state)
 
     def _answers(self) -> bool:
         try:

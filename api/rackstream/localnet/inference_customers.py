@@ -37,7 +37,7 @@ from rackstream.recordings.request_trace import LlmRequest
 _PARTS: Final = (5, 4, 1)
 
 # Concurrent requests of each customer.
-_AT_ONCE: Final = 4
+_AT_ONCE: Final = 6
 
 _STEP_USD6: Final = 5_000_000
 """Amount that a voucher promises ahead: enough for some dozens of requests."""

@@ -41,6 +41,7 @@ from rackstream.localnet.catching_up import CATCH_UP_EPOCHS, catch_up, pass_down
 from rackstream.localnet.cluster_setup import INFERENCE_FUNDS_USD6, USD, LocalCluster
 from rackstream.localnet.connection_info import connection_info
 from rackstream.localnet.inference_customers import InferenceCustomers
+from rackstream.localnet.launcher import Launcher
 from rackstream.localnet.lease_customers import LeaseCustomers
 from rackstream.localnet.local_chain import LocalChain
 from rackstream.localnet.local_financing import OFFERING_SECONDS
@@ -157,7 +158,8 @@ def run_local_stack(options: Options, output: Console) -> None:
 def _run(
     options: Options, saved: SavedRun | None, output: Console, say: Callable[[str], None]
 ) -> None:
-    with Supervisor(say) as supervisor, ExitStack() as ending:
+    launcher = Launcher(options.workspace.logs / "launcher.log")
+    with launcher, Supervisor(say) as supervisor, ExitStack() as ending:
         trace = (
             load_trace(options.trace, options.trace_layout) if options.trace else self_made_trace()
         )
@@ -187,6 +189,7 @@ def _run(
         stack = ServiceProcesses(
             opened,
             supervisor,
+            launcher,
             rpc_url=node.url,
             deployments=options.deployments,
             folder=options.workspace.state,

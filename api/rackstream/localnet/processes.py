@@ -33,6 +33,7 @@ WATCH_SECONDS = 0.1
 MAX_DEATHS = 6
 DEATHS_WITHIN_SECONDS = 60.0
 _PR_SET_PDEATHSIG = 1
+_PR_SET_NAME = 15
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
 
 
@@ -98,10 +99,30 @@ def is_listening(port: int, host: str = "127.0.0.1") -> bool:
         return False
 
 
-def _end_with_parent() -> None:
+def end_with_parent() -> None:
     """Runs in the child before its program: terminate it when the supervisor's thread ends."""
     if _LIBC is not None:
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
+
+
+def name_process(name: str) -> None:
+    """Set this process's name in `top` and `ps`, on Linux."""
+    if _LIBC is not None:
+        _LIBC.prctl(_PR_SET_NAME, name.encode())
+
+
+class Process(Protocol):
+    """The part of `subprocess.Popen` that a Program uses."""
+
+    pid: int
+
+    def poll(self) -> int | None: ...
+
+    def terminate(self) -> None: ...
+
+    def kill(self) -> None: ...
+
+    def wait(self, timeout: float | None = None) -> int: ...
 
 
 @dataclass
@@ -121,14 +142,17 @@ class Program:
     is_ready: Callable[[], bool]
     ready_seconds: float = 60.0
     directory: Path | None = None
-    _process: subprocess.Popen[bytes] | None = field(default=None, init=False)
+    _process: Process | None = field(default=None, init=False)
 
     def launch(self) -> None:
         """Start it without waiting. Raises ProcessFailure if the program cannot be executed."""
         self.log.parent.mkdir(parents=True, exist_ok=True)
+        self._process = self._spawn()
+
+    def _spawn(self) -> Process:
         with self.log.open("ab") as log:
             try:
-                self._process = subprocess.Popen(
+                return subprocess.Popen(
                     list(self.command),
                     env=dict(self.environment),
                     cwd=self.directory,
@@ -136,7 +160,7 @@ class Program:
                     stdout=log,
                     stderr=subprocess.STDOUT,
                     start_new_session=True,
-                    preexec_fn=_end_with_parent,
+                    preexec_fn=end_with_parent,
                 )
             except OSError as error:
                 raise ProcessFailure(

@@ -26,7 +26,7 @@ from rackstream.chain.deployments import Deployment
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
-from rackstream.localnet.anvil import newest_time
+from rackstream.localnet.anvil import newest_block
 from rackstream.localnet.processes import ProcessFailure
 from rackstream.localnet.workspace import Workspace, clear
 from rackstream.types import LOCAL_CHAIN_ID
@@ -83,7 +83,7 @@ def load(workspace: Workspace) -> SavedRun | None:
     if not (state / "postgres" / "PG_VERSION").exists():
         raise StateRefused(workspace.output, f"there is no database in {state / 'postgres'}")
     try:
-        newest_time(state / "anvil.json")
+        newest_block(state / "anvil.json")
         deployments.load(_records(workspace), LOCAL_CHAIN_ID)
     except (OSError, ValueError, RackstreamError) as error:
         raise StateRefused(workspace.output, str(error)) from error

@@ -18,6 +18,7 @@ from rackstream.errors import RackstreamError
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import LocalCluster
 from rackstream.localnet.dev_accounts import Account
+from rackstream.localnet.launcher import Launcher, PythonProgram
 from rackstream.localnet.processes import ProcessFailure, Program, Supervisor, service_environment
 from rackstream.operations import gpu_manifests
 
@@ -85,6 +86,11 @@ class Endpoint:
         return f"http://{HOST}:{self.port}"
 
 
+def database_name(account: Account) -> str:
+    """The database of the service that has this account."""
+    return account.name.replace("-", "_")
+
+
 def is_answering(url: str) -> bool:
     """Whether a GET request to `url` succeeds."""
     try:
@@ -101,6 +107,7 @@ class ServiceProcesses:
         self,
         opened: LocalCluster,
         supervisor: Supervisor,
+        launcher: Launcher,
         *,
         rpc_url: str,
         deployments: Path,
@@ -116,6 +123,7 @@ class ServiceProcesses:
             map(Endpoint, dev_accounts.REPORTERS, dev_accounts.TRANSMITTERS, reporter_ports)
         )
         self._supervisor = supervisor
+        self._launcher = launcher
         self._rpc_url = rpc_url
         self.deployments = deployments
         self._folder = folder
@@ -203,7 +211,7 @@ class ServiceProcesses:
             "ORACLE",
             {
                 "DEPLOYMENTS_DIR": str(self.deployments),
-                "DATABASE_URL": self._database_url(name.replace("-", "_")),
+                "DATABASE_URL": self._database_url(database_name(endpoint.account)),
                 "DATA_DIR": str(self._folder / name),
                 "HOST": HOST,
                 "PORT": str(endpoint.port),
@@ -251,7 +259,7 @@ class ServiceProcesses:
             "KEEPER",
             {
                 "DEPLOYMENTS_DIR": str(self.deployments),
-                "DATABASE_URL": self._database_url(keeper.name),
+                "DATABASE_URL": self._database_url(database_name(keeper)),
                 "HOST": HOST,
                 "PORT": "0",
                 "POLL_MS": "1000",
@@ -286,7 +294,7 @@ class ServiceProcesses:
             "GATEWAY",
             {
                 "DEPLOYMENTS_DIR": str(self.deployments),
-                "DATABASE_URL": self._database_url(dev_accounts.GATEWAY.name),
+                "DATABASE_URL": self._database_url(database_name(dev_accounts.GATEWAY)),
                 "FLEET": str(gateway.fleet),
                 "HOST": HOST,
                 "PORT": str(gateway.port),
@@ -319,7 +327,7 @@ class ServiceProcesses:
     def _program(
         self, name: str, module: str, environment: dict[str, str], is_ready: Callable[[], bool]
     ) -> Program:
-        return Program(
+        return PythonProgram(
             name,
             [sys.executable, "-m", module],
             environment,
@@ -327,6 +335,7 @@ class ServiceProcesses:
             is_ready,
             ready_seconds=90,
             directory=self._folder,
+            launcher=self._launcher,
         )
 
     def _until_working(self, name: str, url: str) -> None:

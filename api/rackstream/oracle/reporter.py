@@ -276,7 +276,7 @@ class Reporter:
         # Why the database cannot be used yet.
         self._start_failure: RackstreamError | None = NotStarted("not connected yet")
         self.ingest.on_accepted(self._proposer.wake)
-        for wake in (self._proposer.wake, self._transmitter.wake, self._report_indexer.wake):
+        for wake in (self._proposer.wake, self._transmitter.on_block, self._report_indexer.wake):
             watch.on_block(wake)
         self.metrics.max_fee(config.max_fee_per_gas)
         self.metrics.expect_peers(self._peers, REASONS | {PeerUnavailable.code, BadSignature.code})

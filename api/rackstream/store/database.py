@@ -109,6 +109,8 @@ class Database:
             pool_pre_ping=True,
         )
         event.listen(self._engine.sync_engine, "handle_error", _reconnect_if_read_only)
+        # BEGIN and ROLLBACK would double the round trips of a query.
+        self._autocommitting = self._engine.execution_options(isolation_level="AUTOCOMMIT")
         self.lock = DatabaseLock(self._connect, self._timeouts)
         self._pipe = CommitConnection(self._connect, self.lock.admit)
         self._ping: asyncio.Task[StoreUnavailable | None] | None = None
@@ -125,9 +127,9 @@ class Database:
 
     @asynccontextmanager
     async def reading(self) -> AsyncIterator[AsyncConnection]:
-        """A connection for queries."""
+        """A connection for queries. Each sees what was committed before it began."""
         with translated_errors():
-            async with self._engine.connect() as connection:
+            async with self._autocommitting.connect() as connection:
                 yield connection
 
     @asynccontextmanager

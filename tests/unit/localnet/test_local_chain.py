@@ -13,6 +13,7 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import Anvil, RpcRefused, rpc
+from rackstream.localnet.journaled_anvil import JournaledAnvil
 from rackstream.localnet.local_chain import LocalChain
 from rackstream.localnet.processes import ProcessFailure, Supervisor, free_ports
 from rackstream.types import LOCAL_CHAIN_ID, Address
@@ -208,4 +209,30 @@ async def test_start__checkpoint_of_an_earlier_process__chain_and_clock_go_on(
     assert (await client.block()).hash == kept.hash
     later.mine(1)
     assert kept.time <= (await client.block()).time < kept.time + 60
+    await client.close()
+
+
+async def test_start__journaled_anvil_killed_twice__has_the_same_blocks(tmp_path, supervisor):
+    anvil = JournaledAnvil(
+        free_ports(1)[0], tmp_path / "anvil.json", tmp_path / "anvil.log", genesis_time=GENESIS
+    )
+    anvil.start()
+    supervisor.add(anvil)
+    client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
+    chain = LocalChain(client, anvil, supervisor)
+    await chain.checkpoint()
+
+    for hour in (1, 2):
+        full = (tmp_path / "anvil.json").read_bytes()
+        await chain.move_to(GENESIS + hour * 3_600)
+        await chain.checkpoint(3)
+        receipt = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
+        await chain.checkpoint()
+        kept = await client.block()
+        assert (tmp_path / "anvil.json").read_bytes() == full
+
+        kill(anvil)
+        assert await chain.retry(client.block) == kept
+        assert await client.receipt(receipt.tx_hash) == receipt
+    assert anvil.generation == 3
     await client.close()

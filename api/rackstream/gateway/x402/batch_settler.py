@@ -98,6 +98,7 @@ class BatchSettler:
         self._confirmations = confirmations
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
+        self._is_sending = False
         # Batches that are mined and not yet confirmed: the hash of the block, and the included
         # payments.
         self._mined_in: dict[int, bytes] = {}
@@ -150,14 +151,16 @@ class BatchSettler:
         sent = await self._transactions.of(f"settle/{known.batch_id}")
         return Digest(sent[-1].hash) if sent else None
 
-    async def run(self) -> None:
-        """Settle payments until cancelled."""
+    async def run(self, poll_seconds: float = _POLL_SECONDS) -> None:
+        """Settle payments until cancelled. `poll_seconds` can shorten the pauses that requests wait
+        for: while payments are gathered, and while their batch is not mined."""
+        short_pause = min(poll_seconds, _POLL_SECONDS)
         while True:
             pause = _IDLE_SECONDS
             try:
                 self._wake.clear()
                 if not await self.step():
-                    pause = _POLL_SECONDS
+                    pause = short_pause if self._is_sending else _POLL_SECONDS
             except Unavailable as error:
                 _log.warning("settling is delayed", reason=error.message)
                 pause = PAUSE_SECONDS
@@ -169,15 +172,15 @@ class BatchSettler:
                     await self._wake.wait()
             except TimeoutError:
                 continue
-            await asyncio.sleep(_POLL_SECONDS)
+            await asyncio.sleep(short_pause)
 
     async def step(self) -> bool:
         """Do one step. Returns whether there is nothing more to do."""
         await self._reservations.flush()
         await self._sender.record_outcomes()
-        if not await self._follow():
-            await self._form()
-            await self._follow()
+        self._is_sending = await self._follow()
+        if not self._is_sending and await self._form():
+            self._is_sending = await self._follow()
         return not await self._store.open_batches()
 
     async def _follow(self) -> bool:
@@ -207,14 +210,15 @@ class BatchSettler:
 
     # -- forming batches --------------------------------------------------------------------------
 
-    async def _form(self) -> None:
+    async def _form(self) -> bool:
+        """Form the next batch. Returns whether there was one to form."""
         used = await self._store.used_batches()
         if used:
             await self._allocate(used[0])
-            return
+            return True
         payments = await self._store.due(MAX_PAYMENTS)
         if not payments:
-            return
+            return False
         first = payments[0]
         root, leaves = None, list[Digest]()
         if first.kind is SettlementKind.PLAIN:
@@ -234,6 +238,7 @@ class BatchSettler:
         now = self._clock.now_ms()
         await self._store.form(payments, target, calldata, root, now, leaves)
         self._notify()
+        return True
 
     async def _allocate(self, batch: Batch) -> None:
         """Report the usage of a batch that was settled in advance."""

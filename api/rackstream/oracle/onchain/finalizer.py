@@ -44,11 +44,14 @@ class Finalizer:
 
         Raises Unavailable or ChainError.
         """
+        all_waiting = await self._store.waiting()
+        if not all_waiting:
+            return None
         reporters = (await self._watch.refresh()).reporters
         if self._account not in reporters:
             return None
         now, oracle = self._clock.now(), self._watch.oracle
-        for waiting in await self._store.waiting():
+        for waiting in all_waiting:
             round_ = (now - waiting.final_at) // ROUND_SECONDS
             turn = proposer_of(reporters, waiting.epoch, waiting.cluster_id + round_)
             if waiting.is_held or round_ < 0 or turn != self._account:

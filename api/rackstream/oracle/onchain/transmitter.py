@@ -57,15 +57,17 @@ class Transmitter:
         self._finalizer = finalizer
         self._confirmations = confirmations
         self._wake = asyncio.Event()
+        self._is_idle = False
 
-    def wake(self) -> None:
-        """Run the next iteration now: there is a new block or report."""
-        self._wake.set()
+    def on_block(self) -> None:
+        """Run the next iteration now, if a report or transaction waits for a block."""
+        if not self._is_idle:
+            self._wake.set()
 
     async def enqueue(self, report: AgreedReport) -> None:
         """Send a stored report. If it was settled before, a reorganisation removed it."""
         await self._store.reopen(report.reporter_set_id, report.root)
-        self.wake()
+        self._wake.set()
 
     async def run(self, poll_seconds: float) -> None:
         """Send until cancelled."""
@@ -87,14 +89,17 @@ class Transmitter:
 
     async def run_once(self) -> None:
         """Advance the first transaction that is due."""
+        self._is_idle = False
         await self._sender.record_outcomes()
-        for report in await self._agreements.unsettled():
+        unsettled = await self._agreements.unsettled()
+        for report in unsettled:
             if not await self._is_settled(report) and await self._is_due(report):
                 await self._advance(self._call(report))
                 return
         call = await self._finalizer.due()
         if call is not None:
             await self._advance(call)
+        self._is_idle = not unsettled and call is None
 
     async def _advance(self, call: Call) -> None:
         await self._sender.advance(call)

@@ -3,7 +3,8 @@
 1. Read the oracle's events from the last indexed block to the newest one with enough confirmations.
 2. Read each report's figures and signatures from the calldata of its transaction.
 3. Mark disputed epochs as held, with the figures in dispute. A settlement replaces these figures.
-4. Write the reports, their epochs and the position in one database transaction.
+4. Write the reports, their epochs and the position in one database transaction. After blocks
+   without events, the position is only stored now and then.
 5. If another block is at the position, after a reorganisation, delete the index and start again.
    A node that does not have the block is behind or refuses requests: wait.
 6. For a report that this reporter did not sign, ask the peers for its batches, download missing
@@ -49,7 +50,7 @@ from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch,
 
 _log = structlog.get_logger(__name__)
 
-# Blocks after which the position is stored.
+# Blocks after which the position is stored, with or without events.
 _MAX_BLOCKS: Final = 2_000
 
 _EVENTS: Final = (
@@ -97,6 +98,9 @@ class ReportIndexer:
         self._first_block = first_block
         self._wake = asyncio.Event()
         self._retry_at = 0.0
+        self._may_be_incomplete = True
+        # The last block that was read, by the stored position after which there were no events.
+        self._read_beyond: dict[Position, Position] = {}
         self._on_cleared: list[Callable[[], None]] = []
 
     def on_cleared(self, listener: Callable[[], None]) -> None:
@@ -125,17 +129,19 @@ class ReportIndexer:
         """Index up to the newest block, and complete reports whose batches are unknown."""
         snapshot = self._watch.current()
         target = snapshot.block.number - await depth_of(self._watch.client, self._confirmations)
-        position = await self._store.position()
+        stored = await self._store.position()
+        position = stored and self._read_beyond.get(stored, stored)
         if position is not None and await self._is_replaced(position, snapshot):
             _log.warning("chain reorganised: indexing again", from_block=position.block_number)
             await self._store.clear()
             for listener in self._on_cleared:
                 listener()
-            position = None
+            stored = position = None
+            self._read_beyond = {}
         at = self._first_block if position is None else position.block_number + 1
         while at <= target:
             until = min(target, at + _MAX_BLOCKS - 1)
-            await self._read(at, until, snapshot)
+            stored = await self._read(at, until, snapshot, stored)
             at = until + 1
         await self._complete_proposals()
 
@@ -144,12 +150,15 @@ class ReportIndexer:
         if position.block_number > snapshot.block.number:
             return False
         if position.block_number == snapshot.block.number:
-            block = snapshot.block
-        else:
-            block = await self._watch.client.block(position.block_number)
-        return block.hash != position.block_hash
+            return snapshot.block.hash != position.block_hash
+        if position.block_number == snapshot.block.number - 1:
+            return snapshot.block.parent_hash != position.block_hash
+        return (await self._watch.client.block(position.block_number)).hash != position.block_hash
 
-    async def _read(self, from_block: int, until_block: int, snapshot: ChainSnapshot) -> None:
+    async def _read(
+        self, from_block: int, until_block: int, snapshot: ChainSnapshot, stored: Position | None
+    ) -> Position:
+        """Index a range of blocks; returns the position that is stored afterwards."""
         if until_block == snapshot.block.number:
             last = snapshot.block
         else:
@@ -157,13 +166,18 @@ class ReportIndexer:
         events = await self._watch.oracle.events(
             _EVENTS, from_block=from_block, to_block=until_block
         )
+        position = Position(last.number, Digest(last.hash))
+        if not events and stored and last.number - stored.block_number < _MAX_BLOCKS:
+            self._read_beyond = {stored: position}
+            return stored
         reports = [event for event in events if event.name == "ReportPosted"]
         epochs: list[CountedEpoch] = []
         for event in events:
             if event.name != "ReportPosted":
                 epochs.append(await self._epoch(event, reports, epochs))
         posted = [await self._posted(report) for report in reports]
-        await self._store.advance(Position(last.number, Digest(last.hash)), posted, epochs)
+        self._may_be_incomplete |= bool(posted)
+        await self._store.advance(position, posted, epochs)
         for one in posted:
             await self._record_signatures(one)
         for entry in epochs:
@@ -171,6 +185,7 @@ class ReportIndexer:
         for report in reports:
             block = await self._watch.client.block(report.log.block_number)
             self._metrics.posted(block.time - epoch_end(Epoch(report.fields["epoch"])))
+        return position
 
     async def _posted(self, event: DecodedEvent) -> PostedReport:
         fields, log = event.fields, event.log
@@ -237,9 +252,10 @@ class ReportIndexer:
 
     async def _complete_proposals(self) -> None:
         now = asyncio.get_running_loop().time()
-        if now < self._retry_at:
+        if not self._may_be_incomplete or now < self._retry_at:
             return
         incomplete = await self._store.without_proposal(_MAX_INCOMPLETE)
+        self._may_be_incomplete = bool(incomplete)
         is_complete = [await self._complete_one(root, epoch) for root, epoch in incomplete]
         if not all(is_complete):
             self._retry_at = now + _INCOMPLETE_SECONDS

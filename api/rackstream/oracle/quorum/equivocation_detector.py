@@ -14,6 +14,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import combinations
@@ -57,6 +58,9 @@ reported in time, and one more."""
 
 _MAX_PROOFS: Final = 100
 
+# Stored reports that are recognised without a query: two epochs of 32 reporters.
+_MAX_REMEMBERED: Final = 64
+
 
 class EquivocationDetector:
     """Stores signed reports and finds contradictions. `run` is its loop."""
@@ -79,6 +83,7 @@ class EquivocationDetector:
         self._domain = domain
         self._metrics = metrics
         self._wake = asyncio.Event()
+        self._stored: deque[SignedReport] = deque(maxlen=_MAX_REMEMBERED)
 
     async def run(self) -> None:
         """Compare with the peers until cancelled."""
@@ -108,6 +113,9 @@ class EquivocationDetector:
 
     async def record(self, report: SignedReport) -> None:
         """Store a signed report if a current reporter signed it. Raises StoreUnavailable."""
+        # Every peer lists the same reports, again and again.
+        if report in self._stored:
+            return
         signer = self._signer_of(report)
         if signer is None:
             return
@@ -122,6 +130,7 @@ class EquivocationDetector:
         is_new = await self._store.add(
             signer, report, report.digest(self._domain), self._clock.now_ms()
         )
+        self._stored.append(report)
         if not is_new:
             return
         self._wake.set()
