@@ -332,7 +332,6 @@ def _start_services(
     agents = dev_accounts.agents(min(AGENTS, len(trace.series)))
     task = display.task("starting the services", len(dev_accounts.REPORTERS) + len(agents) + 2)
     announce = _announcing(display, task)
-    stack.start_reporters(announce)
     telemetry = Telemetry(
         trace=options.trace.resolve() if options.trace else None,
         layout=options.trace_layout.text,
@@ -341,8 +340,9 @@ def _start_services(
         idle_watts=IDLE_WATTS,
         max_watts=MAX_WATTS,
     )
-    stack.start_agents(agents, telemetry, announce)
-    stack.start_gateway(gateway, announce)
+    with _meanwhile(lambda: stack.start_gateway(gateway, announce)):
+        stack.start_reporters(announce)
+        stack.start_agents(agents, telemetry, announce)
 
 
 async def _perform(

@@ -61,6 +61,8 @@ _BLOCKS_ON_TOP = 20
 """Empty blocks after each report. With the hour's transactions, they make its collections final."""
 _REQUESTS_A_CHECKPOINT = 100
 """Ten of them are paid by x402, with up to two transactions each."""
+_PROOF_HOURS = 2
+"""Whole hours after which a request's receipt usually has its proof."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.03
@@ -167,7 +169,11 @@ class DemoScenario:
                 await self.customers.ask(requests[at : at + _REQUESTS_A_CHECKPOINT])
                 await self._kept(self._until_settled)
             await self._perform_until(epoch_end(Epoch(epoch)))
-            await self._kept(partial(self._until_final, epoch))
+            # The gateway is idle while the reporters work: fetch the proofs that it has by now.
+            proven = sum(map(len, self.plan.hours[: max(number - _PROOF_HOURS, 0)]))
+            await asyncio.gather(
+                self._kept(partial(self._until_final, epoch)), self.customers.receipts(proven)
+            )
             await self._confirm()
             if epoch == self.epochs[-1]:
                 await self._until_collected()

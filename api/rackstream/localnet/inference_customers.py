@@ -207,8 +207,9 @@ class InferenceCustomers:
             collected += int(told["collectedUsd6"])
         return Charged(spent, collected)
 
-    async def receipts(self) -> Sequence[ProvenReceipt]:
-        """The receipts of all bills, as the gateway shows them. Raises ProcessFailure."""
+    async def receipts(self, count: int | None = None) -> Sequence[ProvenReceipt]:
+        """The receipts of all bills, or of the first `count`, as the gateway shows them. Those with
+        a proof are fetched only once. Raises ProcessFailure."""
         turns = asyncio.Semaphore(_AT_ONCE)
 
         async def shown(bill: Bill) -> ProvenReceipt:
@@ -221,7 +222,7 @@ class InferenceCustomers:
                 self._proven[bill.receipt_id] = told
             return told
 
-        return await asyncio.gather(*(shown(bill) for bill in self.bills))
+        return await asyncio.gather(*(shown(bill) for bill in self.bills[:count]))
 
     async def _look(self, path: str) -> httpx.Response:
         return await self._answered(lambda: self._looking.get(path))
