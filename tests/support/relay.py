@@ -101,7 +101,9 @@ class Relay:
         try:
             with suppress(OSError, EOFError, asyncio.CancelledError):
                 while True:
-                    answer = await self.behaviour(await _read(reader), forward)
+                    # The behaviour can change while a connection is idle.
+                    request = await _read(reader)
+                    answer = await self.behaviour(request, forward)
                     if answer is None:
                         break
                     writer.write(answer.head + answer.body)

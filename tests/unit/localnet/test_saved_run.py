@@ -31,7 +31,7 @@ def workspace(tmp_path: Path) -> Workspace:
     saved_run.begin(one)
     (one.state / "postgres").mkdir()
     (one.state / "postgres" / "PG_VERSION").write_text("16")
-    blocks = [{"header": {"timestamp": hex(at)}} for at in (7, 9)]
+    blocks = [{"header": {"number": "0x1", "timestamp": hex(at)}} for at in (7, 9)]
     (one.state / "anvil.json").write_text(json.dumps({"blocks": blocks}))
     saved_run.save(one, RUN, deployment("3"))
     return one

@@ -151,8 +151,6 @@ class ReportIndexer:
             return False
         if position.block_number == snapshot.block.number:
             return snapshot.block.hash != position.block_hash
-        if position.block_number == snapshot.block.number - 1:
-            return snapshot.block.parent_hash != position.block_hash
         return (await self._watch.client.block(position.block_number)).hash != position.block_hash
 
     async def _read(
