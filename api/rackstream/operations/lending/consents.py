@@ -14,11 +14,12 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.exceptions import ContractLogicError
 
-from rackstream.chain import finance_contracts, roles
+from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import NotFound, UndecodableAnswer
 from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.features.offerings import contract as offering_contract
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import (
     PendingCall,
@@ -157,7 +158,7 @@ def pending(record: Record, vehicle: ContractInstance) -> list[PendingCall]:
     return query_chain(
         record.chain_id,
         lambda client: PendingCallReader(record.deployment).read(
-            finance_contracts.Vehicle(client, Address(str(vehicle.address))), block
+            offering_contract.Vehicle(client, Address(str(vehicle.address))), block
         ),
     )
 
