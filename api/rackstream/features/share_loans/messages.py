@@ -172,6 +172,7 @@ REVERTS: Final[Reverts] = {
     "ShareLoans_WalletNotAttested": lambda f: not_attested(f["wallet"]),
     "ShareLoans_TooSmall": lambda f: f"The loan must be at least {price(f['minimumUsd6'])}.",
     "ShareLoans_OverLimit": lambda f: f"The shares support at most {price(f['limitUsd6'])}.",
+    "ShareLoans_PaymentShort": "The stablecoin moved {receivedUsd6} instead of {amountUsd6}.",
     "ShareLoans_NoDebt": NO_DEBT,
     "ShareLoans_InDebt": lambda f: f"{price(f['debtUsd6'])} are still owed.",
     "ShareLoans_NothingToCollect": "The loan wallet has nothing that could be paid now.",

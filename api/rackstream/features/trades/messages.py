@@ -12,7 +12,7 @@ from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import UNIT, price, shares, utc
-from rackstream.types import Address
+from rackstream.types import EPOCH_SECONDS, Address
 
 RETIRED: Final = "The cluster is retired: its shares are no longer traded."
 OWN_OFFER: Final = "You cannot trade with yourself."
@@ -24,6 +24,14 @@ PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
     "ShareMarket_OwnOffer": OWN_OFFER,
+    "ShareMarket_NoShare": "Cluster {clusterId} has no shares yet.",
+    "ShareMarket_TooFewShares": lambda error: (
+        f"The smallest trade of this offer is {share_count(error['minimum'])}."
+    ),
+    "ShareMarket_ZeroAmount": lambda error: (
+        f"The price of {share_count(error['shares'])} comes to zero."
+    ),
+    "OfferBook_OutOfRange": lambda error: _out_of_range(**error),
     "OfferBook_NotOpen": NOT_OPEN,
     "OfferBook_Expired": EXPIRED,
     "OfferBook_NotEnoughLeft": "Somebody else took from this offer first, or it has less left.",
@@ -84,3 +92,12 @@ def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer")
     """An answer of `HolderDesk.whyNot`, which speaks of transfers, in the words of a trade."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)
+
+
+def _out_of_range(name: str, value: int, minimum: int, maximum: int) -> str:
+    def written(number: int) -> str:
+        if name.endswith("Epoch"):
+            return utc(number * EPOCH_SECONDS)
+        return utc(number) if name.endswith("At") else f"{number:,}"
+
+    return f"The value of {name} is {written(value)}. It must be {written(minimum)} to {written(maximum)}."

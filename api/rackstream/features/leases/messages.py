@@ -1,0 +1,37 @@
+"""Sentences for the errors of the Leases contract."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.chain.explain import Reverts
+from rackstream.formatting import utc
+from rackstream.types import EPOCH_SECONDS
+
+REVERTS: Final[Reverts] = {
+    "Leases_NotLive": "Cluster {clusterId} is not live.",
+    "Leases_Stale": "The measurements of cluster {clusterId} are late or disputed.",
+    "Leases_NotAnOperator": "{account} is not the operator of cluster {clusterId}.",
+    "Leases_PaymentShort": "The stablecoin moved {receivedUsd6} instead of {amountUsd6}.",
+    "Leases_NotTheHolder": "Lease {leaseId} is held by {holder}, not by {caller}.",
+    "Leases_Over": lambda error: (
+        f"It is too late for that: the end of lease {error['leaseId']} is"
+        f" {utc(error['untilEpoch'] * EPOCH_SECONDS)}."
+    ),
+    "Leases_GpusNotAscending": "The ids of the GPUs must be distinct and in ascending order.",
+    "Leases_WrongStart": lambda error: (
+        f"The statement does not start at the first unsettled hour of lease {error['leaseId']},"
+        f" {utc(error['settledUntilEpoch'] * EPOCH_SECONDS)}."
+    ),
+    "Leases_NothingOverdue": "No hour of lease {leaseId} is overdue.",
+    "Leases_NothingDue": "No rent is due to cluster {clusterId}.",
+    "Leases_NothingOwed": "No refund is owed to {holder}.",
+    "ERC721NonexistentToken": "There is no lease {tokenId}.",
+    "ERC721InsufficientApproval": "{operator} does not hold lease {tokenId}.",
+    "ERC721IncorrectOwner": "Lease {tokenId} is held by {owner}, not by {sender}.",
+    "ERC721InvalidReceiver": "{receiver} cannot hold a lease.",
+    "ERC721InvalidOwner": "{owner} cannot hold a lease.",
+    "ERC721InvalidSender": "{sender} cannot transfer a lease.",
+    "ERC721InvalidApprover": "{approver} may not approve a transfer of this lease.",
+    "ERC721InvalidOperator": "{operator} cannot be allowed to transfer leases.",
+}
