@@ -65,7 +65,7 @@ def _is_ignored(path: str) -> bool:
 
 def _exists(name: str, document: Path) -> bool:
     if "NAME" in name:
-        return _exists(f"{name.rpartition('/')[0]}/", document)
+        return _exists(f"{name.partition('NAME')[0].rpartition('/')[0] or '.'}/", document)
     room = ROOT / short(document).split("/")[0]
     places = (document.parent / name, room / name, ROOT / name)
     if any(place.exists() for place in places):
