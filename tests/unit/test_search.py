@@ -25,7 +25,8 @@ def tried():
 
 def test_search__after_another_module_was_imported__tries_the_same(tmp_path, monkeypatch):
     before = tried()
-    (tmp_path / "late_import.py").write_text(f"LIMITS = {list(range(777_000, 779_000))}\n")
+    # Hypothesis ignores a module with more than 1,024 literals.
+    (tmp_path / "late_import.py").write_text(f"LIMITS = {list(range(777_000, 777_500))}\n")
     monkeypatch.syspath_prepend(tmp_path)
     import_module("late_import")
     try:
