@@ -7,6 +7,6 @@ from collections.abc import Callable, Mapping
 
 def ape_init_extras(**_: object) -> Mapping[str, Callable[..., None]]:
     """Called by ape when a console opens: the names that it defines."""
-    from rackstream.operations.console.investor_verbs import InvestorConsole
+    from rackstream.cli.console.investor_verbs import InvestorConsole
 
     return InvestorConsole().verbs()

@@ -1,5 +1,5 @@
-"""Do what sponsor, trustee and lenders have agreed to."""
+"""`ape run act`, the old spelling of `rackstream consent execute`."""
 
-from rackstream.operations.commands.act import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("act")

@@ -1,5 +1,5 @@
-"""Attest to which investor a wallet belongs, so that it can receive shares."""
+"""`ape run admit_investor`, the old spelling of `rackstream investor admit`."""
 
-from rackstream.operations.commands.admit_investor import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("admit_investor")

@@ -1,5 +1,5 @@
-"""Allow owners to encumber (pledge) their shares to a module."""
+"""`ape run admit_taker`, the old spelling of `rackstream pledge allow-taker`."""
 
-from rackstream.operations.commands.admit_taker import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("admit_taker")

@@ -1,5 +1,5 @@
-"""Issue the shares of an offering to those who paid for them."""
+"""`ape run allot`, the old spelling of `rackstream offering allot`."""
 
-from rackstream.operations.commands.allot import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("allot")

@@ -1,5 +1,5 @@
-"""Book a cluster's costs up to its newest specification, and apply its reserve terms."""
+"""`ape run apply_spec`, the old spelling of `rackstream cluster spec apply`."""
 
-from rackstream.operations.commands.apply_spec import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("apply_spec")

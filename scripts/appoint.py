@@ -1,5 +1,5 @@
-"""Appoint a cluster's operator, transfer agent or trustee."""
+"""`ape run appoint`, the old spelling of `rackstream cluster appoint`."""
 
-from rackstream.operations.commands.appoint import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("appoint")

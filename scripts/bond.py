@@ -1,5 +1,5 @@
-"""Add to a reporter operator's bond or withdraw it."""
+"""`ape run bond`, the old spelling of `rackstream reporter bond`."""
 
-from rackstream.operations.commands.bond import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("bond")

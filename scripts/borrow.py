@@ -1,5 +1,5 @@
-"""Propose the terms of a loan."""
+"""`ape run borrow`, the old spelling of `rackstream loan propose`."""
 
-from rackstream.operations.commands.borrow import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("borrow")

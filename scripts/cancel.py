@@ -1,5 +1,5 @@
-"""Cancel an offering, so that investors get their money back."""
+"""`ape run cancel`, the old spelling of `rackstream offering cancel`."""
 
-from rackstream.operations.commands.cancel import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("cancel")

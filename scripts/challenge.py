@@ -1,5 +1,5 @@
-"""Dispute posted figures, prove an equivocation, or pay out rewards."""
+"""`ape run challenge`, the old spelling of `rackstream dispute open`."""
 
-from rackstream.operations.commands.challenge import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("challenge")

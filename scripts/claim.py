@@ -1,5 +1,5 @@
-"""Pay out a holder's income from one or more clusters."""
+"""`ape run claim`, the old spelling of `rackstream income claim`."""
 
-from rackstream.operations.commands.claim import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("claim")

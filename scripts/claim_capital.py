@@ -1,5 +1,5 @@
-"""Pay out a holder's part of a retired cluster's proceeds."""
+"""`ape run claim_capital`, the old spelling of `rackstream income claim-proceeds`."""
 
-from rackstream.operations.commands.claim_capital import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("claim_capital")

@@ -1,5 +1,5 @@
-"""Pay a lender what a cluster has repaid."""
+"""`ape run claim_loan`, the old spelling of `rackstream loan claim`."""
 
-from rackstream.operations.commands.claim_loan import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("claim_loan")

@@ -1,5 +1,5 @@
-"""Agree or object to what needs the consent of sponsor, trustee and lenders."""
+"""`ape run consent`, the old spelling of `rackstream consent`."""
 
-from rackstream.operations.commands.consent import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("consent")

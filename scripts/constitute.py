@@ -1,5 +1,5 @@
-"""Fix the terms of an offering for good, as its sponsor."""
+"""`ape run constitute`, the old spelling of `rackstream offering finalize`."""
 
-from rackstream.operations.commands.constitute import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("constitute")

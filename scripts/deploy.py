@@ -1,5 +1,5 @@
-"""Deploy the contracts, or continue and verify a recorded deployment."""
+"""`ape run deploy`, the old spelling of `rackstream platform deploy`."""
 
-from rackstream.operations.commands.deploy import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("deploy")

@@ -1,5 +1,5 @@
-"""Deposit the proceeds of a retired cluster's sale or insurance for its final holders."""
+"""`ape run deposit_proceeds`, the old spelling of `rackstream cluster deposit-proceeds`."""
 
-from rackstream.operations.commands.deposit_proceeds import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("deposit_proceeds")

@@ -1,5 +1,5 @@
-"""Split a cluster's income between operator, lenders, reserve and holders."""
+"""`ape run distribute`, the old spelling of `rackstream income distribute`."""
 
-from rackstream.operations.commands.distribute import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("distribute")

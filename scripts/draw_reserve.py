@@ -1,5 +1,5 @@
-"""Pay for hardware from a cluster's replacement reserve."""
+"""`ape run draw_reserve`, the old spelling of `rackstream cluster draw-reserve`."""
 
-from rackstream.operations.commands.draw_reserve import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("draw_reserve")

@@ -1,5 +1,5 @@
-"""Pledge shares to a module."""
+"""`ape run encumber`, the old spelling of `rackstream pledge create`."""
 
-from rackstream.operations.commands.encumber import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("encumber")

@@ -1,5 +1,5 @@
-"""Compile the contracts and write them to the file of the release in development."""
+"""`ape run export_abis`, the old spelling of `rackstream dev export-abis`."""
 
-from rackstream.operations.commands.export_abis import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("export_abis")

@@ -1,5 +1,5 @@
-"""Propose to move frozen shares by legal order."""
+"""`ape run force_transfer`, the old spelling of `rackstream legal-order transfer`."""
 
-from rackstream.operations.commands.force_transfer import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("force_transfer")

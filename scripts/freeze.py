@@ -1,5 +1,5 @@
-"""Freeze a wallet's shares, or confirm, lift or end a freeze."""
+"""`ape run freeze`, the old spelling of `rackstream share freeze`."""
 
-from rackstream.operations.commands.freeze import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("freeze")

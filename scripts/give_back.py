@@ -1,5 +1,5 @@
-"""Give back money that an offering paid for hardware."""
+"""`ape run give_back`, the old spelling of `rackstream offering return-funds`."""
 
-from rackstream.operations.commands.give_back import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("give_back")

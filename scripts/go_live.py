@@ -1,5 +1,5 @@
-"""Take a cluster live: measuring and costs begin with the next full hour."""
+"""`ape run go_live`, the old spelling of `rackstream cluster go-live`."""
 
-from rackstream.operations.commands.go_live import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("go_live")

@@ -1,5 +1,5 @@
-"""Show the price of a GPU-hour: the median of new leases."""
+"""`ape run index`, the old spelling of `rackstream lease price-index`."""
 
-from rackstream.operations.commands.index import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("index")

@@ -1,5 +1,5 @@
-"""Issue a cluster's shares to one admitted investor, or to a list of them."""
+"""`ape run issue_shares`, the old spelling of `rackstream share issue`."""
 
-from rackstream.operations.commands.issue_shares import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("issue_shares")

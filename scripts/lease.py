@@ -1,5 +1,5 @@
-"""Offer, rent and settle GPUs."""
+"""`ape run lease`, the old spelling of `rackstream lease`."""
 
-from rackstream.operations.commands.lease import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("lease")

@@ -1,5 +1,5 @@
-"""Lend money to a cluster."""
+"""`ape run lend`, the old spelling of `rackstream loan fund`."""
 
-from rackstream.operations.commands.lend import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("lend")

@@ -1,5 +1,5 @@
-"""Limit who can hold how much of a share."""
+"""`ape run limits`, the old spelling of `rackstream share limits`."""
 
-from rackstream.operations.commands.limits import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("limits")

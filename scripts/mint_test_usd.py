@@ -1,5 +1,5 @@
-"""Give a wallet test dollars, where they are the stablecoin."""
+"""`ape run mint_test_usd`, the old spelling of `rackstream dev mint`."""
 
-from rackstream.operations.commands.mint_test_usd import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("mint_test_usd")

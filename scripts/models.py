@@ -1,5 +1,5 @@
-"""Register a model, set its royalty, pay it out."""
+"""`ape run models`, the old spelling of `rackstream model`."""
 
-from rackstream.operations.commands.models import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("models")

@@ -1,5 +1,5 @@
-"""Offer a cluster's shares before its hardware is bought."""
+"""`ape run offer`, the old spelling of `rackstream offering create`."""
 
-from rackstream.operations.commands.offer import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("offer")

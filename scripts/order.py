@@ -1,5 +1,5 @@
-"""Confirm, cancel or execute a forced transfer or recovery."""
+"""`ape run order`, the old spelling of `rackstream legal-order`."""
 
-from rackstream.operations.commands.order import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("order")

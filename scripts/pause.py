@@ -1,5 +1,5 @@
-"""Pause incoming money for up to seven days, or end the pause."""
+"""`ape run pause`, the old spelling of `rackstream platform pause`."""
 
-from rackstream.operations.commands.pause import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("pause")

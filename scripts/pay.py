@@ -1,5 +1,5 @@
-"""Pay income to a cluster, as a customer."""
+"""`ape run pay`, the old spelling of `rackstream income pay`."""
 
-from rackstream.operations.commands.pay import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("pay")

@@ -1,5 +1,5 @@
-"""Pay the supplier of an offered cluster what is due."""
+"""`ape run pay_supplier`, the old spelling of `rackstream offering pay-supplier`."""
 
-from rackstream.operations.commands.pay_supplier import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("pay_supplier")

@@ -1,5 +1,5 @@
-"""Manage a balance for inference and its session keys."""
+"""`ape run payments`, the old spelling of `rackstream payment`."""
 
-from rackstream.operations.commands.payments import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("payments")

@@ -1,5 +1,5 @@
-"""Settle a cluster's electricity at a supplier's hourly prices, or announce a curtailment."""
+"""`ape run power`, the old spelling of `rackstream power`."""
 
-from rackstream.operations.commands.power import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("power")

@@ -1,5 +1,5 @@
-"""Show unbilled GPU time and income from related parties, by the hour."""
+"""`ape run quality`, the old spelling of `rackstream cluster quality`."""
 
-from rackstream.operations.commands.quality import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("quality")

@@ -1,5 +1,5 @@
-"""Sign a cluster's prices for a model and write them to a gateway's fleet file."""
+"""`ape run quote`, the old spelling of `rackstream model quote`."""
 
-from rackstream.operations.commands.quote import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("quote")

@@ -1,5 +1,5 @@
-"""Propose to move everything from a lost wallet to another one of the same investor."""
+"""`ape run recover`, the old spelling of `rackstream legal-order recover`."""
 
-from rackstream.operations.commands.recover import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("recover")

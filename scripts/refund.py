@@ -1,5 +1,5 @@
-"""Pay investors back what an offering owes them."""
+"""`ape run refund`, the old spelling of `rackstream offering refund`."""
 
-from rackstream.operations.commands.refund import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("refund")

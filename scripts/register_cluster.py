@@ -1,5 +1,5 @@
-"""Register a cluster with its share and open its funding."""
+"""`ape run register_cluster`, the old spelling of `rackstream cluster register`."""
 
-from rackstream.operations.commands.register_cluster import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("register_cluster")

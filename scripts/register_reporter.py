@@ -1,5 +1,5 @@
-"""Register a reporter's operator with its key and bond, or replace the key."""
+"""`ape run register_reporter`, the old spelling of `rackstream reporter register`."""
 
-from rackstream.operations.commands.register_reporter import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("register_reporter")

@@ -1,5 +1,5 @@
-"""Declare that a customer is related to a cluster's issuer or operator, or end that."""
+"""`ape run relate`, the old spelling of `rackstream cluster related-party`."""
 
-from rackstream.operations.commands.relate import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("relate")

@@ -1,5 +1,5 @@
-"""Release shares that were pledged to the account, or an expired pledge to another taker."""
+"""`ape run release`, the old spelling of `rackstream pledge release`."""
 
-from rackstream.operations.commands.release import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("release")

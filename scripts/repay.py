@@ -1,5 +1,5 @@
-"""Repay a cluster's loan from one's own money."""
+"""`ape run repay`, the old spelling of `rackstream loan repay`."""
 
-from rackstream.operations.commands.repay import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("repay")

@@ -1,5 +1,5 @@
-"""Retire a cluster for good and close its share's books."""
+"""`ape run retire`, the old spelling of `rackstream cluster retire`."""
 
-from rackstream.operations.commands.retire import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("retire")

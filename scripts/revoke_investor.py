@@ -1,5 +1,5 @@
-"""Revoke an investor's attestations."""
+"""`ape run revoke_investor`, the old spelling of `rackstream investor revoke`."""
 
-from rackstream.operations.commands.revoke_investor import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("revoke_investor")

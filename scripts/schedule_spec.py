@@ -1,5 +1,5 @@
-"""Change a cluster's specification, such as after a broken GPU was replaced."""
+"""`ape run schedule_spec`, the old spelling of `rackstream cluster spec schedule`."""
 
-from rackstream.operations.commands.schedule_spec import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("schedule_spec")

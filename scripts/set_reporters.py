@@ -1,5 +1,5 @@
-"""Schedule the next set of reporters."""
+"""`ape run set_reporters`, the old spelling of `rackstream reporter set`."""
 
-from rackstream.operations.commands.set_reporters import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("set_reporters")

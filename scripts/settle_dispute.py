@@ -1,5 +1,5 @@
-"""Settle a dispute of posted figures, or collect penalties."""
+"""`ape run settle_dispute`, the old spelling of `rackstream dispute`."""
 
-from rackstream.operations.commands.settle_dispute import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("settle_dispute")

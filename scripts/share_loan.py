@@ -1,5 +1,5 @@
-"""Lend or borrow against a cluster's shares, or buy the shares of a loan."""
+"""`ape run share_loan`, the old spelling of `rackstream share-loan`."""
 
-from rackstream.operations.commands.share_loan import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("share_loan")

@@ -1,5 +1,5 @@
-"""Verify the deployment record, and show roles, reporters and clusters."""
+"""`ape run status`, the old spelling of `rackstream platform status`."""
 
-from rackstream.operations.commands.status import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("status")

@@ -1,5 +1,5 @@
-"""Subscribe to the shares of an offered cluster."""
+"""`ape run subscribe`, the old spelling of `rackstream offering subscribe`."""
 
-from rackstream.operations.commands.subscribe import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("subscribe")

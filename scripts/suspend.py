@@ -1,5 +1,5 @@
-"""Suspend a cluster, or end its suspension."""
+"""`ape run suspend`, the old spelling of `rackstream cluster suspend`."""
 
-from rackstream.operations.commands.suspend import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("suspend")

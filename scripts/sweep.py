@@ -1,5 +1,5 @@
-"""Forward a cluster's stuck payments to it, and fees to the treasury."""
+"""`ape run sweep`, the old spelling of `rackstream payment sweep`."""
 
-from rackstream.operations.commands.sweep import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("sweep")

@@ -1,5 +1,5 @@
-"""Have all income repay a loan, or end that."""
+"""`ape run sweep_cash`, the old spelling of `rackstream loan cash-sweep`."""
 
-from rackstream.operations.commands.sweep_cash import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("sweep_cash")

@@ -1,5 +1,5 @@
-"""Show where the dollars of one paid request are now."""
+"""`ape run trace`, the old spelling of `rackstream payment trace`."""
 
-from rackstream.operations.commands.trace import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("trace")

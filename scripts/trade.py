@@ -1,5 +1,5 @@
-"""List, post, take or cancel offers of a cluster's shares."""
+"""`ape run trade`, the old spelling of `rackstream trade`."""
 
-from rackstream.operations.commands.trade import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("trade")

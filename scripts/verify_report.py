@@ -1,5 +1,5 @@
-"""Compare a reporter's figures and proofs of an epoch with the chain."""
+"""`ape run verify_report`, the old spelling of `rackstream reporter verify`."""
 
-from rackstream.operations.commands.verify_report import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("verify_report")

@@ -1,5 +1,5 @@
-"""Explain why shares cannot be transferred from one wallet to another now."""
+"""`ape run why_not`, the old spelling of `rackstream share check-transfer`."""
 
-from rackstream.operations.commands.why_not import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("why_not")

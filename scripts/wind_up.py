@@ -1,5 +1,5 @@
-"""Propose to sell a cluster with its debts, and retire it."""
+"""`ape run wind_up`, the old spelling of `rackstream consent wind-up`."""
 
-from rackstream.operations.commands.wind_up import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("wind_up")

@@ -1,5 +1,5 @@
-"""Cancel a subscription to the shares of an offered cluster."""
+"""`ape run withdraw`, the old spelling of `rackstream offering unsubscribe`."""
 
-from rackstream.operations.commands.withdraw import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("withdraw")

@@ -1,5 +1,5 @@
-"""Pay the operator a cluster's operating cost, as far as it is final and covered."""
+"""`ape run withdraw_operating_cost`, the old spelling of `rackstream income withdraw-costs`."""
 
-from rackstream.operations.commands.withdraw_operating_cost import cli
+from rackstream.cli.legacy.run import old_command
 
-__all__ = ["cli"]
+cli = old_command("withdraw_operating_cost")

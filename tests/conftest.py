@@ -19,8 +19,8 @@ from ape.contracts import ContractInstance
 from ape.managers.accounts import TestAccountManager
 from httpx._transports import default as httpx_transport
 
-from rackstream.operations.deployment.contract_build import ensure_compiled
-from rackstream.operations.deployment.system import RoleHolders, System, deploy_system
+from rackstream.deployment.contract_build import ensure_compiled
+from rackstream.deployment.system import RoleHolders, System, deploy_system
 from tests.support.isolation import restored_chain, start_clock
 from tests.support.lean_ape import make_lean
 from tests.support.oracle import let_name_reporters

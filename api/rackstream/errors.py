@@ -507,6 +507,10 @@ class WrongChain(ConfigurationError):
         )
 
 
+class DeploymentError(RackstreamError):
+    """An operation on the deployed contracts is not possible; the message gives the reason."""
+
+
 class DeploymentMissing(ConfigurationError):
     code = "deployment-missing"
 

@@ -15,32 +15,30 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import KeyRefused, Malformed, host_of
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
-WELL_KNOWN_ACCOUNTS: Final = frozenset(
-    {
-        "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266",
-        "0x70997970C51812dc3A010C7d01b50e0d17dc79C8",
-        "0x3C44CdDdB6a900fa2b585dd299e03d12FA4293BC",
-        "0x90F79bf6EB2c4f870365E785982E1f101E93b906",
-        "0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65",
-        "0x9965507D1a55bcC2695C58ba16FB37d819B0A4dc",
-        "0x976EA74026E726554dB657fA54763abd0C3a0aa9",
-        "0x14dC79964da2C08b23698B3D3cc7Ca32193d9955",
-        "0x23618e81E3f5cdF7f54C3d65f7FBc0aBf5B21E8f",
-        "0xa0Ee7A142d267C1f36714E4a8F75612F20a79720",
-        "0xBcd4042DE499D14e55001CcbB24a551F3b954096",
-        "0x71bE63f3384f5fb98995898A86B02Fb2426c5788",
-        "0xFABB0ac9d68B0B445fB7357272Ff202C5651694a",
-        "0x1CBd3b2770909D4e10f157cABC84C7264073C9Ec",
-        "0xdF3e18d64BC6A983f673Ab319CCaE4f1a57C7097",
-        "0xcd3B766CCDd6AE721141F452C550Ca635964ce71",
-        "0x2546BcD3c84621e976D8185a91A922aE77ECEc30",
-        "0xbDA5747bFD65F08deb54cb465eB87D40e51B197E",
-        "0xdD2FD4581271e230360230F9337D5c0430Bf44C0",
-        "0x8626f6940E2eb28930eFb4CeF49B2d1F2C9C1199",
-    }
+WELL_KNOWN_ACCOUNTS: Final = (
+    "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266",
+    "0x70997970C51812dc3A010C7d01b50e0d17dc79C8",
+    "0x3C44CdDdB6a900fa2b585dd299e03d12FA4293BC",
+    "0x90F79bf6EB2c4f870365E785982E1f101E93b906",
+    "0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65",
+    "0x9965507D1a55bcC2695C58ba16FB37d819B0A4dc",
+    "0x976EA74026E726554dB657fA54763abd0C3a0aa9",
+    "0x14dC79964da2C08b23698B3D3cc7Ca32193d9955",
+    "0x23618e81E3f5cdF7f54C3d65f7FBc0aBf5B21E8f",
+    "0xa0Ee7A142d267C1f36714E4a8F75612F20a79720",
+    "0xBcd4042DE499D14e55001CcbB24a551F3b954096",
+    "0x71bE63f3384f5fb98995898A86B02Fb2426c5788",
+    "0xFABB0ac9d68B0B445fB7357272Ff202C5651694a",
+    "0x1CBd3b2770909D4e10f157cABC84C7264073C9Ec",
+    "0xdF3e18d64BC6A983f673Ab319CCaE4f1a57C7097",
+    "0xcd3B766CCDd6AE721141F452C550Ca635964ce71",
+    "0x2546BcD3c84621e976D8185a91A922aE77ECEc30",
+    "0xbDA5747bFD65F08deb54cb465eB87D40e51B197E",
+    "0xdD2FD4581271e230360230F9337D5c0430Bf44C0",
+    "0x8626f6940E2eb28930eFb4CeF49B2d1F2C9C1199",
 )
-"""Accounts of the mnemonic "test test … junk", which anvil, hardhat and ape print. Their private
-keys are public.
+"""Accounts of the mnemonic "test test … junk", in the order in which anvil, hardhat and ape
+print them. Their private keys are public.
 """
 
 
@@ -74,7 +72,7 @@ def open_key(
         signer = Signer.from_hex(key.get_secret_value())
     else:
         signer = _open_keystore(keystore, password_file)
-    _refuse_well_known(signer.address, chain_id)
+    refuse_well_known(signer.address, chain_id)
     return signer
 
 
@@ -86,7 +84,7 @@ def remote_key(url: str, address: Address, chain_id: int) -> RemoteKey:
             plain http across a network.
     """
     _require_private(url, chain_id)
-    _refuse_well_known(address, chain_id)
+    refuse_well_known(address, chain_id)
     return RemoteKey(url, address)
 
 
@@ -101,7 +99,8 @@ def _open_keystore(keystore: Path | None, password_file: Path | None) -> Signer:
     return Signer.from_keystore(content, password)
 
 
-def _refuse_well_known(address: Address, chain_id: int) -> None:
+def refuse_well_known(address: Address, chain_id: int) -> None:
+    """Raise KeyRefused for a test account, whose key is public, unless the chain is local."""
     if chain_id != LOCAL_CHAIN_ID and address in WELL_KNOWN_ACCOUNTS:
         raise KeyRefused(
             f"{address} is a well-known test account: refused on chain {chain_id}",

@@ -10,8 +10,6 @@ from contextlib import suppress
 from types import TracebackType
 from typing import Any, TextIO, cast
 
-import structlog
-
 from rackstream.errors import redacted
 
 
@@ -38,6 +36,9 @@ def redact_event(_logger: Any, _method: str, event: MutableMapping[str, Any]) ->
 
 def log_as_json() -> None:
     """Write each event to standard error as a line of JSON, in a service without a web server."""
+    # Commands use this module too, and should not wait for structlog's import.
+    import structlog
+
     structlog.configure(
         processors=[
             structlog.processors.add_log_level,

@@ -22,7 +22,7 @@ from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import IncomeKind
 from rackstream.clock import ManualClock
-from rackstream.operations.deployment.system import deploy_share
+from rackstream.deployment.system import deploy_share
 from rackstream.web.app import create_app
 from tests.support.browser_wallet import BrowserWallet
 from tests.support.scenario import SHARE, USD, Scenario

@@ -14,11 +14,11 @@ from typing import Any, TypeVar
 from ape import accounts
 
 from rackstream.chain import deployments
+from rackstream.deployment.system import instance
 from rackstream.localnet import dev_accounts, reporter_setup
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations.deployment.system import instance
 from rackstream.operations.reporting import reporters
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.reporting import World

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.disputes import (
     CHALLENGE_BOND,
     WINDOW,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.bulk import live_clusters
 from tests.support.oracle import (
     Figures,

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from ape.api import AccountAPI
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.reporters import BOND, Operators, key_of, signed
 
 CLUSTERS = 100

@@ -16,6 +16,7 @@ import pytest_asyncio
 from ape.exceptions import ContractLogicError
 
 from rackstream.chain import deployments
+from rackstream.deployment.system import instance
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
@@ -25,7 +26,6 @@ from rackstream.domain.telemetry.samples import SampleSet
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.deployment.system import instance
 from rackstream.operations.reporting import disputes, report_verification
 from rackstream.operations.reporting.disputes import DisputeState
 from rackstream.operations.reporting.posted_reports import ClusterEpoch

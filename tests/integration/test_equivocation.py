@@ -12,10 +12,10 @@ import pytest
 import pytest_asyncio
 
 from rackstream.chain import deployments
+from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.deployment.system import instance
 from rackstream.operations.reporting import disputes, reporters
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS

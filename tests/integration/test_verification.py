@@ -11,10 +11,10 @@ import pytest
 import pytest_asyncio
 
 from rackstream.chain import deployments
+from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import InvalidInput, NotFound
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.deployment.system import instance
 from rackstream.operations.reporting import report_verification
 from rackstream.operations.reporting.report_verification import Check
 from rackstream.store.embedded import EmbeddedPostgres

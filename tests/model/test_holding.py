@@ -18,7 +18,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.model import holding as model
 from tests.model.holding import ALL, HoldingModel, Refused
 from tests.support.enforcement import attest_replacement, let_take

@@ -17,7 +17,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.model.meter import Meter
 from tests.support.oracle import (
     DAY_SECONDS,

@@ -14,7 +14,7 @@ from ape.contracts import ContractInstance
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.model.share import ALL, ShareModel
 from tests.model.stream import BOUNDARY_SECONDS, STREAM_SECONDS, Earner
 from tests.support.enforcement import let_take

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from rackstream.operations.deployment.contract_build import dependents
+from rackstream.deployment.contract_build import dependents
 
 CODE_SIZE = 1_000_000
 """A mutant may be larger than EIP-170 allows, and so is what is compiled without the optimiser."""

@@ -13,7 +13,7 @@ from rackstream.audit.system_audit import AuditResult, SystemAudit
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.views import Log
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from rackstream.types import Address, ClusterId
 
 

@@ -9,7 +9,7 @@ from ape import project
 from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import deploy_share
+from rackstream.deployment.system import deploy_share
 from tests.support.income import SCALE
 from tests.support.scenario import SHARE, Scenario
 

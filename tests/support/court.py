@@ -9,8 +9,8 @@ from ape import chain
 from ape.api import AccountAPI
 from eth_typing import Hash32
 
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
-from rackstream.operations.deployment.system import System
 from rackstream.operations.reporting import disputes, posted_reports
 from rackstream.operations.reporting.posted_reports import ClusterEpoch
 from tests.support.oracle import GRACE_SECONDS, Figures, Report, end_of

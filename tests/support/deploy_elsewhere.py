@@ -16,12 +16,12 @@ def main(url: str) -> None:
     with connected(url):
         from ape import accounts
 
+        from rackstream.deployment import contract_build
+        from rackstream.deployment.record import Record
+        from rackstream.deployment.rollout import roll_out
+        from rackstream.deployment.system import RoleHolders
         from rackstream.operations import clusters
         from rackstream.operations.cluster_file import ClusterFile
-        from rackstream.operations.deployment import contract_build
-        from rackstream.operations.deployment.record import Record
-        from rackstream.operations.deployment.rollout import roll_out
-        from rackstream.operations.deployment.system import RoleHolders
 
         assert not contract_build.is_checkout()
         deployer = accounts.test_accounts[0]

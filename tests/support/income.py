@@ -10,7 +10,7 @@ from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import deploy_share
+from rackstream.deployment.system import deploy_share
 from tests.model.stream import end_of_funding
 from tests.support.scenario import Scenario, travel_to
 

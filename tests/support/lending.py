@@ -10,8 +10,8 @@ from ape import chain, project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.financing_contracts import LoanCeiling, deploy_facility
-from rackstream.operations.deployment.system import deploy_share
+from rackstream.deployment.financing_contracts import LoanCeiling, deploy_facility
+from rackstream.deployment.system import deploy_share
 from tests.support.scenario import SHARE, USD, Scenario, travel_to_epoch
 
 PRICE = 2_560_000 * USD

@@ -23,6 +23,7 @@ from eth_account.signers.local import LocalAccount
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments, Stablecoin, X402Settler
 from rackstream.clock import SystemClock
+from rackstream.deployment.system import RoleHolders, deploy_system
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.x402 import Offer, Payment
 from rackstream.domain.signing.codec import parse_address, to_hex
@@ -37,7 +38,6 @@ from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.gateway.x402.refunds import RefundSender
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.deployment.system import RoleHolders, deploy_system
 from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.database import Database

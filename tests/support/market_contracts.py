@@ -11,7 +11,7 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment import contract_build
+from rackstream.deployment import contract_build
 from tests.support.compliance import limits
 from tests.support.oracle import quorum_of, reporter_keys
 from tests.support.revenue import FREE, REF

@@ -13,12 +13,12 @@ from ape import accounts, chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.deployment import ape_project
+from rackstream.deployment.network import connected_chain_id, newest_time
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
-from rackstream.operations import ape_project
-from rackstream.operations.deployment.network import connected_chain_id, newest_time
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import RoleHolders
 from tests.support.oracle import let_name_reporters, reporter_keys
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario
 

@@ -17,10 +17,10 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import deploy_share
 from rackstream.features.trades.contract import ShareOffer
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import deploy_share
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.scenario import SHARE, USD, Scenario, current_epoch, travel_to_epoch
 from tests.support.web import HOSTILE_NAME

@@ -23,7 +23,7 @@ from eth_typing import Hash32
 from eth_utils.crypto import keccak
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.scenario import EPOCH_SECONDS
 
 GRACE_SECONDS = 86_400

@@ -15,8 +15,8 @@ from eth_account.messages import SignableMessage, encode_typed_data
 from eth_account.signers.local import LocalAccount
 from eth_utils.crypto import keccak
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.work import NO_MODEL
-from rackstream.operations.deployment.system import System
 
 DAY = 86_400
 ROOT = b"\x77" * 32

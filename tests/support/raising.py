@@ -11,8 +11,8 @@ from ape.api import AccountAPI, ReceiptAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.financing_contracts import deploy_vehicle
-from rackstream.operations.deployment.system import deploy_share
+from rackstream.deployment.financing_contracts import deploy_vehicle
+from rackstream.deployment.system import deploy_share
 from tests.support.oracle import Figures, ReporterGroup
 from tests.support.scenario import (
     EPOCH_SECONDS,

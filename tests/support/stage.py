@@ -7,12 +7,12 @@ from pathlib import Path
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.deployment.system import RoleHolders, deploy_system
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.localnet import dev_accounts, reporter_setup
 from rackstream.localnet.anvil import Anvil, rpc
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.processes import free_ports
-from rackstream.operations.deployment.system import RoleHolders, deploy_system
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 from tests.support.reporting import GENESIS, Stage
 from tests.support.scenario import SHARE, Scenario

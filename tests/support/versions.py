@@ -14,7 +14,7 @@ import pytest
 from rackstream.chain import abi, contract_releases
 from rackstream.chain.contract_releases import Release, load, render
 from rackstream.chain.deployments import MARKET, Deployment
-from rackstream.operations.deployment import artifacts, contract_build
+from rackstream.deployment import artifacts, contract_build
 
 _SOURCES_HASH = re.compile(rb"(?<=ipfsX\x22\x12\x20).{32}", re.DOTALL)
 """In the metadata at the end of creation code."""

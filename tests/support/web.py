@@ -19,8 +19,8 @@ from ape.contracts import ContractInstance
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.views import IncomeKind
+from rackstream.deployment.system import System, deploy_share
 from rackstream.localnet.processes import Program, free_ports
-from rackstream.operations.deployment.system import System, deploy_share
 from rackstream.types import Address
 from tests.support.forked import ForkedProgram
 from tests.support.oracle import Figures, ReporterGroup, end_of, reporter_keys

@@ -27,8 +27,8 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.clock import ChainClock
 from rackstream.errors import InvalidInput, RackstreamError, StoreUnavailable, reason_of, redacted
 from rackstream.gateway.inference.upstream import Upstream, Upstreams
+from rackstream.kit.cli.failures import describe_error
 from rackstream.logs import redact_event
-from rackstream.operations.failures import describe_error
 from rackstream.oracle.peers.client import Peer
 from rackstream.service.transactions.remote_signer import RemoteSigner
 from rackstream.store.database import Database

@@ -43,6 +43,15 @@ from rackstream.types import LOCAL_CHAIN_ID, Address
 
 Argument = str | int
 
+DIRECTORY: Final = Path("deployments")
+"""The default folder of the records, in the working folder."""
+
+SHARE: Final = "ClusterShare"
+OFFERING: Final = "Offering"
+
+PER_CLUSTER: Final = frozenset({SHARE, "Vehicle", "Facility"})
+"""Contracts that are deployed for a cluster, not with the system."""
+
 MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
 """They came with release 0.3.0. No other contract needs them, and any account can add them."""
 
@@ -106,6 +115,17 @@ class Deployment:
         previews = {name: one for name, one in self.previews.items() if name not in self.contracts}
         return {**self.contracts, **previews}
 
+    @property
+    def released(self) -> Mapping[str, ContractRecord]:
+        """All contracts but previews, by key: a singleton's name, or `ClusterShare:<id>`."""
+        shares = {share_key(cluster_id): record for cluster_id, record in self.shares.items()}
+        return {**self.contracts, **shares}
+
+    def entry_of(self, key: str) -> ContractRecord:
+        """The contract with this key in `released`."""
+        name, _, cluster_id = key.partition(":")
+        return self.shares[int(cluster_id)] if cluster_id else self.contracts[name]
+
     def find(self, contract: str) -> ContractRecord | None:
         """The record of a contract that exists once; None if the deployment lacks it."""
         return self.contracts.get(contract) or self.previews.get(contract)
@@ -135,11 +155,21 @@ class Deployment:
         return record.address
 
 
+def share_key(cluster_id: int) -> str:
+    """The key of a cluster's share."""
+    return f"{SHARE}:{cluster_id}"
+
+
+def name_in(key: str) -> str:
+    """The name of the contract with this key."""
+    return key.partition(":")[0]
+
+
 def not_deployed(chain_id: int, contract: str) -> DeploymentMissing:
     """The error for a contract that a deployment lacks. It says how to add the contract."""
     signer = "any account" if contract in MARKET else "the Authority's admin"
     return DeploymentMissing(
-        chain_id, contract, f"`rackstream run deploy` adds it, signed by {signer}"
+        chain_id, contract, f"`rackstream platform deploy` adds it, signed by {signer}"
     )
 
 

@@ -1,9 +1,10 @@
-"""The names of public chains."""
+"""The names of public chains, and the URLs of their nodes."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from rackstream.errors import ConfigurationError
 from rackstream.types import LOCAL_CHAIN_ID
 
 MAIN_NETWORKS: Final = {
@@ -38,3 +39,15 @@ def network_name(chain_id: int) -> str:
     if chain_id == LOCAL_CHAIN_ID:
         return "the local chain"
     return MAIN_NETWORKS.get(chain_id, f"chain {chain_id}")
+
+
+def require_http(url: str) -> str:
+    """A node's URL. Raises ConfigurationError for a WebSocket or anything else but HTTP."""
+    if not url.startswith(("http://", "https://")):
+        scheme = url.partition("://")[0] if "://" in url else None
+        raise ConfigurationError(
+            "a node's URL must begin with http:// or https://"
+            + (f", not {scheme}:. Providers offer both" if scheme in ("ws", "wss") else ""),
+            value=scheme,
+        )
+    return url

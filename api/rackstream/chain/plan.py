@@ -31,6 +31,8 @@ class Step:
     data: bytes
     text: str
     is_approval: bool = False
+    is_recorded: bool = False
+    """The contract that it creates belongs in the deployment record."""
 
 
 @dataclass(frozen=True, slots=True)

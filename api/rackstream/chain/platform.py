@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
+from rackstream.chain import contract_releases
+from rackstream.chain.abi import encode_arguments
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_releases import Release
 from rackstream.chain.contracts import (
     Authority,
     ClusterRegistry,
@@ -16,10 +20,11 @@ from rackstream.chain.contracts import (
     Stablecoin,
     Waterfall,
 )
-from rackstream.chain.deployments import Deployment
+from rackstream.chain.deployed_releases import DeployedReleases
+from rackstream.chain.deployments import SHARE, Deployment
 from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.views import Cluster
-from rackstream.errors import Conflict, NotFound, UnknownCluster
+from rackstream.errors import ConfigurationError, Conflict, NotFound, UnknownCluster
 from rackstream.formatting import price
 from rackstream.types import Address
 
@@ -28,17 +33,41 @@ _Wrapper = TypeVar("_Wrapper", bound=Contract)
 
 class Platform:
     """The contracts of a deployment. `directory` is the folder of its record, if new contracts
-    may be added to it.
+    may be added to it. `current` returns the release for new deployments.
 
     Looking up a contract that the deployment lacks raises DeploymentMissing.
     """
 
     def __init__(
-        self, client: ChainClient, deployment: Deployment, directory: Path | None = None
+        self,
+        client: ChainClient,
+        deployment: Deployment,
+        directory: Path | None = None,
+        current: Callable[[], Release] = contract_releases.newest,
     ) -> None:
         self.client = client
         self.deployment = deployment
-        self.directory = directory
+        self._directory = directory
+        self._current = current
+
+    @property
+    def releases(self) -> DeployedReleases:
+        return DeployedReleases(self.deployment, self._current)
+
+    def own_directory(self) -> Path:
+        """The folder of the record. Raises ConfigurationError if this is a downloaded copy."""
+        if self._directory is None:
+            raise ConfigurationError(
+                "this command writes to the deployment record, so it needs the record's own folder,"
+                " not a URL"
+            )
+        return self._directory
+
+    def creation(self, name: str, *arguments: object, text: str) -> Step:
+        """A step that deploys a share, Vehicle or Facility from this deployment's release."""
+        released = self.releases.by_name()[name].contracts[name]
+        data = released.creation_code + encode_arguments(released.inputs, arguments)
+        return Step(None, data, text, is_recorded=name == SHARE)
 
     @property
     def chain_id(self) -> int:

@@ -69,6 +69,12 @@ def refusal_of(message: str) -> Refusal:
     return next((one for words, one in _REFUSALS.items() if words in lowered), Refusal.OTHER)
 
 
+def with_margin(gas_estimate: int) -> int:
+    """The gas limit for an estimate. The state can change before a transaction is mined: another
+    report in the same block makes storage slots more expensive, and an hour can end."""
+    return gas_estimate * 5 // 4
+
+
 @dataclass(frozen=True, slots=True)
 class Transaction:
     """An unsigned contract call. `value` is in wei."""

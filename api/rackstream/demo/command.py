@@ -13,13 +13,13 @@ import click
 from click.core import ParameterSource
 
 from rackstream.formatting import exact_dollars
+from rackstream.kit.cli.options import InputFile
 from rackstream.localnet.options import (
     price_option,
     requests_layout_option,
     requests_option,
     trace_layout_option,
 )
-from rackstream.operations.command_line import InputFile
 from rackstream.tables.layout import Layout
 from rackstream.types import UINT32_MAX
 

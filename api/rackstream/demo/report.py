@@ -240,7 +240,7 @@ def _inference_table(result: DemoResult) -> Table:
 def _way_tables(way: PaymentTrace) -> list[Table]:
     """The trace of the most expensive request."""
     # Importing ape replaces the handler of Ctrl-C; `cluster_setup.connected` has restored it.
-    from rackstream.operations.console import payment_trace
+    from rackstream.cli.console import payment_trace
 
     return payment_trace.tables(way)
 

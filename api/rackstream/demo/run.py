@@ -45,6 +45,7 @@ from rackstream.demo.share_loan import LENDER, DemoShareLoan, lender_funds_usd6
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.errors import TableRefused
 from rackstream.formatting import dollars, percent
+from rackstream.kit.cli.failures import describe_error
 from rackstream.localnet import cluster_setup, dev_accounts
 from rackstream.localnet.anvil import Anvil
 from rackstream.localnet.anvil_installation import ensure_anvil
@@ -66,7 +67,6 @@ from rackstream.localnet.request_plan import MAX_TOKENS, RequestPlan, plan_reque
 from rackstream.localnet.services import GatewayOptions, ServiceProcesses, Telemetry, database_name
 from rackstream.localnet.workspace import Workspace, claimed, clear
 from rackstream.logs import redact_libraries
-from rackstream.operations.failures import describe_error
 from rackstream.recordings.files import load_llm_trace, load_trace
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.synthetic import self_made_trace
@@ -308,8 +308,8 @@ def _open(
 
 def _fund_market(opened: LocalCluster, records: Path) -> None:
     """Mint the dollars for the trade and the loan against shares. Ape must be connected."""
+    from rackstream.deployment.record import Record
     from rackstream.localnet.offering_setup import fund
-    from rackstream.operations.deployment.record import Record
 
     assert opened.financing is not None, "the demo's cluster is offered"
     system, price_usd6 = Record(records).system(), opened.financing.terms.price_usd6

@@ -1,1 +1,1 @@
-"""What all features are built from: commands, web routes and keeper tasks."""
+"""What all features build on: commands, web pages and keeper tasks."""

@@ -27,8 +27,8 @@ from rackstream.types import UINT64_MAX, Address, ClusterId
 if TYPE_CHECKING:
     from ape.api import AccountAPI
 
-    from rackstream.operations.deployment.record import Record
-    from rackstream.operations.deployment.system import System
+    from rackstream.deployment.record import Record
+    from rackstream.deployment.system import System
 
 USD = 10**6
 SHARE = 10**6
@@ -130,7 +130,7 @@ def connected(url: str) -> Iterator[None]:
     from ape import networks
     from ape.logging import LogLevel, logger
 
-    from rackstream.operations import ape_project
+    from rackstream.deployment import ape_project
 
     # Importing ape replaces the handler of Ctrl-C by one that exits silently.
     signal.signal(signal.SIGINT, on_interrupt)
@@ -172,11 +172,11 @@ def open_cluster(
     """
     from ape import accounts
 
+    from rackstream.deployment import rollout
+    from rackstream.deployment.record import Record
     from rackstream.localnet.offering_setup import OfferingSetup, admit
     from rackstream.localnet.reporter_setup import account_of, set_up
     from rackstream.operations import payments
-    from rackstream.operations.deployment import rollout
-    from rackstream.operations.deployment.record import Record
 
     actors = accounts.test_accounts
 
@@ -280,8 +280,8 @@ def with_market(deployment: Deployment) -> Deployment:
     """Deploy the market's missing contracts, and return the new record without saving it."""
     from ape import accounts
 
-    from rackstream.operations.deployment.record import Record
-    from rackstream.operations.deployment.system import deploy_market
+    from rackstream.deployment.record import Record
+    from rackstream.deployment.system import deploy_market
 
     deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
     with tempfile.TemporaryDirectory() as scratch:
@@ -318,9 +318,9 @@ def opened_of(
 def _sell(
     record: Record, cluster_id: ClusterId, fleet: Path, upstream_url: str, operator: AccountAPI
 ) -> None:
+    from rackstream.deployment import network
     from rackstream.localnet.reporter_setup import account_of
     from rackstream.operations import models, quotes
-    from rackstream.operations.deployment import network
 
     system = record.system()
     owner = dev_accounts.MODEL_OWNER.address
@@ -336,7 +336,7 @@ def _sell(
 
 def authorise(system: System, key: Account, limit_usd6: int, payer: AccountAPI) -> None:
     """Authorise a session key of the payer at the gateway, with a limit."""
-    from rackstream.operations.deployment import network
+    from rackstream.deployment import network
 
     until = network.newest_time() + 10 * YEAR_SECONDS
     system.payments.authorise(

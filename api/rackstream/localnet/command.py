@@ -10,13 +10,13 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import InputFile
 from rackstream.localnet.options import (
     price_option,
     requests_layout_option,
     requests_option,
     trace_layout_option,
 )
-from rackstream.operations.command_line import InputFile
 from rackstream.tables.layout import Layout
 
 
@@ -96,11 +96,11 @@ def cli(
     """
     from rich.console import Console
 
+    from rackstream.kit.cli.failures import describe_error
     from rackstream.localnet.local_stack import Options, run_local_stack
     from rackstream.localnet.processes import stopped_by_signals
     from rackstream.localnet.workspace import Workspace
     from rackstream.logs import redact_libraries
-    from rackstream.operations.failures import describe_error
 
     redact_libraries()
     options = Options(

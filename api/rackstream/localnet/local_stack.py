@@ -333,8 +333,8 @@ def _open(
     with cluster_setup.connected(node.url):
         from ape import accounts
 
-        from rackstream.operations.deployment.network import newest_time
-        from rackstream.operations.deployment.record import Record
+        from rackstream.deployment.network import newest_time
+        from rackstream.deployment.record import Record
 
         if anchor is None:
             anchor = (newest_time() // EPOCH_SECONDS + 1) * EPOCH_SECONDS

@@ -11,6 +11,10 @@ from dataclasses import replace
 from ape import accounts, chain
 from ape.api import AccountAPI
 
+from rackstream.deployment.financing_contracts import offering_of, vehicle_of
+from rackstream.deployment.network import newest_time
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.errors import Incoherent
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.localnet import dev_accounts, local_financing
@@ -19,10 +23,6 @@ from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, 
 from rackstream.localnet.reporter_setup import account_of
 from rackstream.operations import admission
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment.financing_contracts import offering_of, vehicle_of
-from rackstream.operations.deployment.network import newest_time
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.lending import borrowing, consents, loans
 from rackstream.operations.raising import sale, subscriptions
 from rackstream.operations.raising.offering_refusals import OfferingRefused

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from rackstream.operations.command_line import InputFile, SixDecimals
+from rackstream.kit.cli.options import InputFile, SixDecimals
 from rackstream.tables.options import layout_option
 
 price_option = click.option(

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from ape import accounts
 from ape.api import AccountAPI
 
+from rackstream.deployment.system import System
 from rackstream.domain.signing.signatures import Signer
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations.deployment.system import System
 from rackstream.operations.reporting.reporters import possession, read_operator, register, schedule
 
 

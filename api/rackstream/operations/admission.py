@@ -9,9 +9,9 @@ from ape import chain
 from ape.api import AccountAPI
 from eth_account.messages import SignableMessage, encode_typed_data
 
+from rackstream.deployment.system import System
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import NotFound
-from rackstream.operations.deployment.system import DeploymentError, System
+from rackstream.errors import DeploymentError, NotFound
 
 _TYPES = {
     "Attestation": [

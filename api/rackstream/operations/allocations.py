@@ -9,7 +9,7 @@ import click
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Duplicated, Incoherent, Malformed, TableRefused
 from rackstream.formatting import shares
-from rackstream.operations.command_line import load_account
+from rackstream.kit.cli.ape_bridge import load_account
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.layout import NO_LAYOUT, Layout

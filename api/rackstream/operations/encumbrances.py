@@ -8,7 +8,8 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import DeploymentError, System
+from rackstream.deployment.system import System
+from rackstream.errors import DeploymentError
 from rackstream.operations.events import events_of
 
 NEVER = 2**40 - 1

@@ -11,12 +11,13 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.views import IncomeKind, cluster_spec
+from rackstream.deployment.network import newest_time, simulate
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import DeploymentError
 from rackstream.formatting import SECONDS_A_DAY, exact_dollars
 from rackstream.operations.clusters import ZERO_ADDRESS, require_cluster, share_of
-from rackstream.operations.deployment.network import newest_time, simulate
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.events import events_of, newest_first
 
 _COST_SCALE: Final = 36 * 10**9
@@ -223,19 +224,3 @@ def apply_spec(system: System, cluster_id: int, sender: AccountAPI) -> Any:
     require_cluster(system, cluster_id)
     receipt = system.waterfall.applySpec(cluster_id, sender=sender)
     return events_of(system.waterfall, receipt, "SpecApplied")[-1]
-
-
-def reference_of(text: str) -> bytes:
-    """Encode a payment's reference in 32 bytes: from hexadecimal, or text padded with zeros.
-
-    Raises ValueError if it does not fit.
-    """
-    if text.startswith("0x"):
-        word = bytes.fromhex(text[2:])
-        if len(word) != 32:
-            raise ValueError(f"{text} has {len(word)} bytes, a hexadecimal reference has 32")
-        return word
-    encoded = text.encode()
-    if len(encoded) > 32:
-        raise ValueError(f"{text!r} has {len(encoded)} bytes, a reference has at most 32")
-    return encoded.ljust(32, b"\0")

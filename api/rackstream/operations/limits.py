@@ -8,11 +8,11 @@ from typing import Any
 
 from ape.api import AccountAPI
 
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.errors import OutOfRange
 from rackstream.formatting import shares, utc
 from rackstream.operations.clusters import share_of
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import newest_first
 
 DAY = 86_400

@@ -8,6 +8,8 @@ from ape import chain
 from ape.api import AccountAPI
 
 from rackstream.config_files import check_keys
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
@@ -17,8 +19,6 @@ from rackstream.domain.payments.work import model_id_of
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
 from rackstream.formatting import exact_dollars, percent, utc
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.quotes import signature_of
 from rackstream.types import ZERO_DIGEST, Address, Digest

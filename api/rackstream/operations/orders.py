@@ -8,9 +8,9 @@ from enum import IntEnum
 
 from ape.api import AccountAPI
 
+from rackstream.deployment.system import System
 from rackstream.formatting import shares, utc
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of
 
 WHOLE = 2**64 - 1

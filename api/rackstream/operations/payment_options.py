@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 import click
 
-from rackstream.operations.command_line import Function, SixDecimals
+from rackstream.kit.cli.options import SixDecimals
+from rackstream.operations.command_line import Function
 
 
 def payment_options(verb: str) -> Callable[[Function], Function]:

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.formatting import exact_dollars, utc
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of, newest_first
 
 

@@ -14,13 +14,13 @@ from eth_account.messages import encode_typed_data
 
 from rackstream.chain import roles
 from rackstream.config_files import read_json
+from rackstream.deployment.system import System
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
 from rackstream.domain.payments.work import NO_MODEL
 from rackstream.domain.signing.eip712 import TypedMessage
-from rackstream.errors import Malformed
+from rackstream.errors import DeploymentError, Malformed
 from rackstream.formatting import exact_dollars, utc
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import Address, Signature
 
 

@@ -18,15 +18,15 @@ from ape.exceptions import ApeException
 from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.client import ChainClient
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ContractReverted
 from rackstream.formatting import exact_dollars, utc
+from rackstream.kit.cli.failures import describe_error
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import in_transaction
-from rackstream.operations.failures import describe_error
 from rackstream.types import Address, ClusterId
 
 

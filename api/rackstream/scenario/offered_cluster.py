@@ -26,7 +26,7 @@ from rackstream.scenario.quiet_chain import PlannedCall, QuietChain, call
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 
 if TYPE_CHECKING:
-    from rackstream.operations.deployment.system import System
+    from rackstream.deployment.system import System
 
 DEPLOYER: Final = Account(dev_accounts.DEPLOYER, "deployer")
 SPONSOR: Final = Account(dev_accounts.ISSUER, "sponsor")
@@ -105,13 +105,13 @@ class OfferedCluster:
 def offer(chain: QuietChain, plan: LifePlan, genesis_time: int) -> OfferedCluster:
     """Deploy everything and offer the shares. Ape must be connected to the chain."""
     from rackstream.chain import roles
-    from rackstream.localnet.reporter_setup import account_of, set_up
-    from rackstream.operations.deployment.financing_contracts import (
+    from rackstream.deployment.financing_contracts import (
         LoanCeiling,
         deploy_facility,
         deploy_vehicle,
     )
-    from rackstream.operations.deployment.system import RoleHolders, deploy_share, deploy_system
+    from rackstream.deployment.system import RoleHolders, deploy_share, deploy_system
+    from rackstream.localnet.reporter_setup import account_of, set_up
 
     deployer, sponsor = account_of(DEPLOYER), account_of(SPONSOR)
     system = deploy_system(deployer, RoleHolders.all_to(str(deployer.address)))

@@ -12,12 +12,12 @@ from rich.markup import escape
 
 from rackstream.demo.progress import ProgressDisplay
 from rackstream.errors import Malformed
+from rackstream.kit.cli.failures import describe_error
 from rackstream.localnet.anvil_installation import ensure_anvil
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.processes import stopped_by_signals
 from rackstream.localnet.workspace import Workspace, claimed, clear
 from rackstream.logs import redact_libraries
-from rackstream.operations.failures import describe_error
 from rackstream.scenario.failed_order import fail_order
 from rackstream.scenario.life import Life
 from rackstream.scenario.life_chart import draw_outcome

@@ -19,6 +19,7 @@ from rackstream.audit.checks.models import ModelCheck
 from rackstream.audit.checks.receipt_source import ReceiptSource
 from rackstream.audit.system_audit import receipt_domain
 from rackstream.chain.client import ChainClient
+from rackstream.cli.console import payment_trace
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
@@ -26,7 +27,6 @@ from rackstream.domain.payments.model_statement import (
 )
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.revenue.payment_trace import Place
-from rackstream.operations.console import payment_trace
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.integration.gateway.test_trace import ask, follow

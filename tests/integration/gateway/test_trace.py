@@ -9,10 +9,10 @@ import httpx
 
 from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
+from rackstream.cli.console import payment_trace
 from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, ProvenReceipt
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
-from rackstream.operations.console import payment_trace
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.receipts import amount_in
 from tests.support.reporting import CLUSTER

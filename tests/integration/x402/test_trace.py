@@ -14,8 +14,8 @@ import pytest
 from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Waterfall
+from rackstream.cli.console import payment_trace
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.operations.console import payment_trace
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.market import PAYER, USDC, Market
 from tests.support.market_gateway import (

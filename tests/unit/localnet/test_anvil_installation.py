@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from rackstream.deployment import anvil_binary
 from rackstream.localnet import anvil_installation
 from rackstream.localnet.anvil_installation import AnvilMissing, ensure_anvil
-from rackstream.operations import anvil_binary
 
 
 class Npm:

@@ -11,7 +11,7 @@ import pytest
 
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import UNRELEASED, Release
-from rackstream.operations.deployment import artifacts, contract_build
+from rackstream.deployment import artifacts, contract_build
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from ape.utils import load_config
 
-from rackstream.operations.ape_project import DEFAULTS
+from rackstream.deployment.ape_project import DEFAULTS
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -8,6 +8,7 @@ import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI
 
+from rackstream.deployment.system import System
 from rackstream.operations.admission import (
     Admission,
     InvestorClass,
@@ -15,7 +16,6 @@ from rackstream.operations.admission import (
     investor_id_of,
     is_admitted,
 )
-from rackstream.operations.deployment.system import System
 
 
 @pytest.fixture

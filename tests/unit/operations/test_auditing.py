@@ -19,6 +19,7 @@ from rackstream.audit.system_audit import AuditResult, receipt_domain
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import Log
+from rackstream.deployment.record import Record
 from rackstream.domain.payments.eip3009 import receipt_id_of, unused_hash_of
 from rackstream.domain.payments.published_batches import BatchKind, BatchSummary, PublishedBatch
 from rackstream.domain.payments.receipts import NOBODY
@@ -27,7 +28,6 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import word
 from rackstream.errors import InvalidInput
-from rackstream.operations.deployment.record import Record
 from rackstream.types import Address, ClusterId, Digest
 from tests.support import x402
 from tests.support.auditing import audited, deployment_of, only_difference

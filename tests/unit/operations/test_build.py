@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from rackstream.operations.deployment.contract_build import dependents, ensure_compiled
+from rackstream.deployment.contract_build import dependents, ensure_compiled
 
 SOURCES = {
     "contracts/Base.sol": "contract Base {}",

@@ -6,9 +6,8 @@ import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI
 
-from rackstream.errors import UnknownCluster
+from rackstream.errors import DeploymentError, UnknownCluster
 from rackstream.operations import clusters
-from rackstream.operations.deployment.system import DeploymentError
 from rackstream.operations.lifecycle import retirement
 from rackstream.operations.lifecycle.retirement import ProceedsKind
 from tests.support.scenario import SHARE, USD, Scenario

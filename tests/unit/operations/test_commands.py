@@ -13,17 +13,17 @@ from click.testing import CliRunner
 
 from rackstream.chain.roles import name_of
 from rackstream.demo.command import cli as demo
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import holders_of
+from rackstream.deployment.system import System
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import DeploymentMissing, KeyRefused, OutOfRange
+from rackstream.errors import DeploymentError, DeploymentMissing, KeyRefused, OutOfRange
+from rackstream.kit.cli.failures import describe_error
+from rackstream.kit.cli.nouns import PlainCommand
+from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.localnet.command import cli as up
 from rackstream.localnet.options import price_option
-from rackstream.operations.command_line import (
-    PlainCommand,
-    SixDecimals,
-    Wallet,
-    open_record,
-    signer,
-)
+from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.commands import (
     encumber,
     issue_shares,
@@ -32,10 +32,6 @@ from rackstream.operations.commands import (
     refund,
     register_cluster,
 )
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.rollout import holders_of
-from rackstream.operations.deployment.system import DeploymentError, System
-from rackstream.operations.failures import describe_error
 from tests.support.offered import SPONSORS_FILE
 
 OWN = "0x00000000000000000000000000000000000000AA"
@@ -45,7 +41,7 @@ OWN = "0x00000000000000000000000000000000000000AA"
 def public_chain(monkeypatch: pytest.MonkeyPatch) -> None:
     """The connected chain counts as a public one."""
     monkeypatch.setattr("rackstream.types.LOCAL_CHAIN_ID", 1)
-    monkeypatch.setattr("rackstream.operations.deployment.rollout.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.deployment.rollout.LOCAL_CHAIN_ID", 1)
 
 
 # -- signer ------------------------------------------------------------------------------------

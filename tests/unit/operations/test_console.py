@@ -17,14 +17,14 @@ from rich.console import Console
 
 from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
+from rackstream.cli.console import views
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.cli.console.status import show
+from rackstream.deployment.record import Record
+from rackstream.deployment.role_holders import holders_by_role
+from rackstream.deployment.system import System, deploy_share
 from rackstream.domain.signing.signatures import Signer
 from rackstream.operations import clusters, income, payments
-from rackstream.operations.console import views
-from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.console.status import show
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.role_holders import holders_by_role
-from rackstream.operations.deployment.system import System, deploy_share
 from rackstream.operations.lifecycle import retirement
 from rackstream.operations.reporting import reporters
 from rackstream.operations.reporting.reporters import next_step
@@ -285,7 +285,7 @@ def test_claim__for_somebody_else__goes_to_their_payee(
 def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(
     shown: Shown, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("rackstream.operations.console.wallets.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.cli.console.wallets.LOCAL_CHAIN_ID", 1)
 
     text = shown("claim", "0x00000000000000000000000000000000000000aa")
 

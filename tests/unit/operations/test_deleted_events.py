@@ -8,10 +8,10 @@ import pytest
 from ape.api import AccountAPI
 
 from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.cli.console import payment_trace, revenue_audit, statements
+from rackstream.deployment.record import Record
 from rackstream.errors import EventsUnavailable
 from rackstream.operations import sweeps
-from rackstream.operations.console import payment_trace, revenue_audit, statements
-from rackstream.operations.deployment.record import Record
 from rackstream.types import Address
 from tests.support.revenue import Books
 

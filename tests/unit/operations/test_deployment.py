@@ -11,9 +11,8 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment import system as deployment
-from rackstream.operations.deployment.system import (
-    DeploymentError,
+from rackstream.deployment import system as deployment
+from rackstream.deployment.system import (
     RoleHolders,
     System,
     configure,
@@ -21,6 +20,7 @@ from rackstream.operations.deployment.system import (
     deploy_system,
     selector,
 )
+from rackstream.errors import DeploymentError
 from tests.support.scenario import Scenario
 
 KEYS = [

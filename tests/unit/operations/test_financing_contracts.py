@@ -4,12 +4,13 @@ import pytest
 from ape import chain
 
 from rackstream.chain.abi import contract_abi
-from rackstream.operations.deployment.financing_contracts import (
+from rackstream.deployment.financing_contracts import (
     LoanCeiling,
     deploy_facility,
     require_genuine_facility,
 )
-from rackstream.operations.deployment.system import DeploymentError, instance
+from rackstream.deployment.system import instance
+from rackstream.errors import DeploymentError
 from tests.support.raising import found_cluster
 from tests.support.scenario import USD, Scenario
 

@@ -16,12 +16,12 @@ from rich.console import Console
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import EARNED_SCALE
+from rackstream.cli.console import payment_trace
+from rackstream.deployment.record import Record
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.payments.work import NO_MODEL, model_id_of
 from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, ProvenReceipt
 from rackstream.errors import BadSignature, Incoherent, NodeRefused, NotFound
-from rackstream.operations.console import payment_trace
-from rackstream.operations.deployment.record import Record
 from rackstream.types import Address
 from tests.support.payments import FEE_NOTICE
 from tests.support.receipts import Counter, amount_in, by_place

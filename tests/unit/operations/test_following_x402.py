@@ -11,10 +11,10 @@ from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 from rich.console import Console
 
+from rackstream.cli.console import payment_trace
+from rackstream.deployment.record import Record
 from rackstream.domain.revenue.payment_trace import Event, Place
 from rackstream.errors import Incoherent
-from rackstream.operations.console import payment_trace
-from rackstream.operations.deployment.record import Record
 from rackstream.types import ClusterId
 from tests.support import x402
 from tests.support.payments import FEE_NOTICE

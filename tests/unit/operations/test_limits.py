@@ -10,11 +10,11 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.errors import OutOfRange
 from rackstream.formatting import parse_utc, utc
 from rackstream.operations import limits
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.limits import Change
 from tests.support.income import now
 from tests.support.scenario import SHARE, Scenario, travel_to

@@ -11,11 +11,11 @@ from ape import reverts
 from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.payments.model_statement import SignedModelStatement, model_domain
 from rackstream.errors import Malformed
 from rackstream.operations import models, quotes
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.types import Address, Digest
 from tests.support.receipts import Counter
 from tests.support.scenario import USD

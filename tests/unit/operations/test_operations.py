@@ -13,13 +13,13 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from rackstream.chain.views import ClusterStatus, IncomeKind
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.errors import ContractReverted, UnknownCluster
+from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
 from rackstream.operations import clusters, income, orders
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
 

@@ -7,9 +7,9 @@ from ape import chain
 from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.operations import payments
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from tests.support.payments import DAY, FOREVER, CollectingGateway, key_of
 from tests.support.scenario import USD
 

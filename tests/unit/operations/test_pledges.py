@@ -9,8 +9,8 @@ from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.errors import DeploymentError
 from rackstream.operations import encumbrances, income
-from rackstream.operations.deployment.system import DeploymentError
 from rackstream.operations.encumbrances import NEVER, Pledge
 from tests.support.enforcement import DAY, let_take, open_registered_share
 from tests.support.income import now

@@ -11,10 +11,11 @@ from threading import Thread
 import httpx
 import pytest
 
+from rackstream.chain import published
+from rackstream.chain.verification import RecordMismatch
+from rackstream.deployment.record import Record
 from rackstream.errors import ConfigurationError, DeploymentMalformed
-from rackstream.operations.command_line import folder_of_records, open_record
-from rackstream.operations.deployment import published
-from rackstream.operations.deployment.record import Record, RecordMismatch
+from rackstream.operations.command_line import folder_of_records, open_record, require_own
 
 
 class Quiet(SimpleHTTPRequestHandler):
@@ -52,24 +53,24 @@ def test_open_record__url__verified_copy_and_an_address_to_compare(
 
 
 def test_verified_folder__server_away__last_verified_copy(site: Path, url: str) -> None:
-    folder = published.verified_folder(url)
+    folder = folder_of_records(url)
     (site / "record.json").unlink()
-    assert published.verified_folder(url) == folder
+    assert folder_of_records(url) == folder
     with pytest.raises(ConfigurationError, match=r"cannot be downloaded from 127\.0\.0\.1"):
-        published.verified_folder(url.replace("record", "other"))
+        folder_of_records(url.replace("record", "other"))
 
 
 def test_verified_folder__contract_replaced_later__refused(
     record: Record, site: Path, url: str
 ) -> None:
-    published.verified_folder(url)
+    folder_of_records(url)
     addresses = record.addresses()
     text = (site / "record.json").read_text()
     (site / "record.json").write_text(
         text.replace(addresses["Waterfall"], addresses["MetricsOracle"])
     )
     with pytest.raises(ConfigurationError, match="has changed since it was verified: Waterfall"):
-        published.verified_folder(url)
+        folder_of_records(url)
 
 
 def test_verified_folder__code_of_no_release__refused(record: Record, site: Path, url: str) -> None:
@@ -78,13 +79,13 @@ def test_verified_folder__code_of_no_release__refused(record: Record, site: Path
     text = (site / "record.json").read_text()
     (site / "record.json").write_text(text.replace(source, "0x" + "11" * 32))
     with pytest.raises(RecordMismatch, match="Waterfall: source is"):
-        published.verified_folder(url)
+        folder_of_records(url)
 
 
 def test_verified_folder__record_of_another_chain__refused(site: Path, url: str) -> None:
     (site / "record.json").write_text('{"chainId": 1, "contracts": {}, "shares": {}}')
     with pytest.raises(DeploymentMalformed, match="it is for chain 1"):
-        published.verified_folder(url)
+        folder_of_records(url)
 
 
 def test_verified_folder__more_than_the_limits__refused(
@@ -92,10 +93,10 @@ def test_verified_folder__more_than_the_limits__refused(
 ) -> None:
     monkeypatch.setattr(published, "MAX_SECONDS", -1)
     with pytest.raises(ConfigurationError, match="ReadTimeout"):
-        published.verified_folder(url)
+        folder_of_records(url)
     monkeypatch.setattr(published, "MAX_BYTES", 1_000)
     with pytest.raises(DeploymentMalformed, match="more than 1000 bytes"):
-        published.verified_folder(url)
+        folder_of_records(url)
 
 
 def test_require_safe__requests__https_or_the_same_machine() -> None:
@@ -108,6 +109,6 @@ def test_require_safe__requests__https_or_the_same_machine() -> None:
 def test_require_own__copy_of_a_published_record__refused(site: Path, url: str) -> None:
     folder = folder_of_records(url)
     with pytest.raises(ConfigurationError, match="needs the record's own folder"):
-        published.require_own(folder)
-    published.require_own(site)
-    published.require_own(None)
+        require_own(folder)
+    require_own(site)
+    require_own(None)

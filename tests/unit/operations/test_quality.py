@@ -14,11 +14,11 @@ from rich.console import Console
 
 from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.chain.client import ChainClient
+from rackstream.cli.console import revenue_audit
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
 from rackstream.domain.revenue.revenue_audit import AuditedHour, Relation
 from rackstream.errors import Oversized, UnknownCluster
-from rackstream.operations.console import revenue_audit
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
 from rackstream.types import Address, ClusterId, Epoch
 from tests.support.oracle import Figures
 from tests.support.payments import FOREVER, ROOT

@@ -13,10 +13,10 @@ from rackstream.audit.payers import PayersReader
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
+from rackstream.cli.console import revenue_audit
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
 from rackstream.errors import ChainUnavailable
-from rackstream.operations.console import revenue_audit
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
 from rackstream.types import Address, ClusterId
 from tests.support.payments import FEE_NOTICE
 from tests.support.revenue import Books

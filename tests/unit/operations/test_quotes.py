@@ -10,12 +10,12 @@ import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.prices import Price, Quote, gateway_domain
 from rackstream.domain.signing.codec import gpu_id_of
-from rackstream.errors import Malformed
+from rackstream.errors import DeploymentError, Malformed
 from rackstream.gateway.inference.fleet import load_fleet
 from rackstream.operations import quotes
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import SHARE, Scenario
 from tests.unit.gateway.test_fleet import served_model, written

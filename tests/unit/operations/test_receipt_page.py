@@ -13,13 +13,13 @@ from ape import chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
+from rackstream.cli.console import payment_trace
 from rackstream.clock import ManualClock
+from rackstream.deployment.record import Record
 from rackstream.domain.revenue.payment_trace import PaymentTrace, Place, ProvenReceipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import fine_dollars
 from rackstream.operations import models
-from rackstream.operations.console import payment_trace
-from rackstream.operations.deployment.record import Record
 from rackstream.web.app import create_app
 from tests.support.revenue import Books
 from tests.support.scenario import USD

@@ -12,21 +12,17 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.chain import deployments
+from rackstream.chain import deployments, recording
 from rackstream.chain.contract_releases import UNRELEASED, Release
-from rackstream.chain.deployments import ContractRecord
-from rackstream.errors import DeploymentMissing, UnknownRelease, WrongChain
-from rackstream.operations.deployment import record as record_module
-from rackstream.operations.deployment.artifacts import current
-from rackstream.operations.deployment.record import (
-    OtherLocalChain,
-    Record,
-    RecordMismatch,
-    created_address,
-    share_key,
-)
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import DeploymentError, RoleHolders, deploy_share
+from rackstream.chain.deployments import ContractRecord, share_key
+from rackstream.chain.recording import created_address
+from rackstream.chain.verification import OtherLocalChain, RecordMismatch
+from rackstream.deployment import record as record_module
+from rackstream.deployment.artifacts import current
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders, deploy_share
+from rackstream.errors import DeploymentError, DeploymentMissing, UnknownRelease, WrongChain
 from rackstream.types import Address
 from tests.support.scenario import default_spec
 
@@ -108,7 +104,7 @@ def test_record__node_of_another_chain__is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     configured = SimpleNamespace(chain_id=1, provider=chain.provider)
-    monkeypatch.setattr("rackstream.operations.deployment.network.chain", configured)
+    monkeypatch.setattr("rackstream.deployment.network.chain", configured)
 
     with pytest.raises(WrongChain, match="serves chain 31337, expected chain 1"):
         Record(tmp_path)
@@ -204,7 +200,8 @@ def test_verify__unknown_transaction__is_found(copied: Record) -> None:
 
     (finding,) = spoiled.findings()
 
-    assert (finding.what, finding.found) == ("transaction", "not known to the node")
+    block = copied.deployment.contracts["Waterfall"].block
+    assert (finding.what, finding.found) == ("transaction", f"not in block {block}")
 
 
 def test_verify__code_on_chain_changed__is_found(record: Record) -> None:
@@ -274,18 +271,18 @@ def test_roll_out__died_at_the_record_of_a_contract__is_continued(
     moment: str,
 ) -> None:
     before = len(_contracts_created_by(deployer))
-    add = Record._add
+    add = recording._add
 
-    def die(self: Record, name: str, *arguments: object) -> None:
+    def die(self: object, name: str, *arguments: object) -> None:
         if moment == "after" or name != key:
             add(self, name, *arguments)
         if name == key:
             raise Killed
 
-    monkeypatch.setattr(Record, "_add", die)
+    monkeypatch.setattr(recording, "_add", die)
     with pytest.raises(Killed):
         list(roll_out(deployer, role_holders, None, tmp_path))
-    monkeypatch.setattr(Record, "_add", add)
+    monkeypatch.setattr(recording, "_add", add)
     last = _contracts_created_by(deployer)[-1]
     assert (key in Record(tmp_path).contracts()) == (moment == "after")
 

@@ -11,18 +11,19 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.chain import deployments
+from rackstream.chain import deployments, recording
 from rackstream.chain.contract_releases import load
 from rackstream.chain.deployments import MARKET, ContractRecord
+from rackstream.chain.platform import Platform
 from rackstream.chain.roles import REPLACEMENT_ROLE
 from rackstream.chain.views import IncomeKind
-from rackstream.errors import DeploymentMissing
+from rackstream.deployment.financing_contracts import offering_of
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders
+from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.operations import clusters, income
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment.financing_contracts import offering_of
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import DeploymentError, RoleHolders
 from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.borrowing import offer_and_borrow
 from tests.support.market_tour import tour_market
@@ -180,20 +181,20 @@ def test_roll_out__older_deployment_that_died__goes_on_with_its_own_release(
     recorded: int,
 ) -> None:
     """It died when the next contract was created, but not recorded."""
-    add, first = Record._add, load("0.1.0")
+    add, first = recording._add, load("0.1.0")
 
-    def die(self: Record, *arguments: object) -> None:
-        if len(self.contracts()) == recorded:
+    def die(self: Platform, *arguments: object) -> None:
+        if len(self.deployment.contracts) == recorded:
             raise KeyboardInterrupt
         add(self, *arguments)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(Record, "_add", die)
+    monkeypatch.setattr(recording, "_add", die)
     with (
         installed(tmp_path / "first", {"0.1.0": first}),
         pytest.raises(KeyboardInterrupt),
     ):
         list(roll_out(deployer, role_holders, None, tmp_path))
-    monkeypatch.setattr(Record, "_add", add)
+    monkeypatch.setattr(recording, "_add", add)
 
     releases = {"0.1.0": first, "0.2.0": with_other_comments(first)}
     with installed(tmp_path / "second", releases):
@@ -305,7 +306,7 @@ def test_market__added_to_the_first_release_by_anybody__works_without_an_offerin
     other_holder: AccountAPI,
 ) -> None:
     shutil.copy(old.record.path, tmp_path)
-    with pytest.raises(DeploymentMissing, match="run deploy` adds it, signed by any account"):
+    with pytest.raises(DeploymentMissing, match="platform deploy` adds it, signed by any account"):
         LeaseDesk(Record(tmp_path))
 
     list(roll_out(newcomer, role_holders, None, tmp_path))
@@ -326,15 +327,15 @@ def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
 ) -> None:
     with installed(tmp_path / "releases", {"0.2.0": load("0.2.0")}):
         list(roll_out(deployer, role_holders, None, tmp_path))
-    before, nonce, add = Record(tmp_path).contracts(), newcomer.nonce, Record._add
+    before, nonce, add = Record(tmp_path).contracts(), newcomer.nonce, recording._add
 
-    def die(self: Record, key: str, *arguments: object) -> None:
+    def die(self: Platform, key: str, *arguments: object) -> None:
         if key == "Leases":
             raise KeyboardInterrupt
         add(self, key, *arguments)  # type: ignore[arg-type]
 
     with monkeypatch.context() as patch:
-        patch.setattr(Record, "_add", die)
+        patch.setattr(recording, "_add", die)
         with pytest.raises(KeyboardInterrupt):
             list(roll_out(newcomer, role_holders, None, tmp_path))
     with pytest.raises(DeploymentMissing, match="signed by any account"):

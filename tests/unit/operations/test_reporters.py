@@ -10,11 +10,11 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import InvalidInput
 from rackstream.localnet import dev_accounts, reporter_setup
-from rackstream.operations.deployment.system import System
 from rackstream.operations.reporting import disputes, reporters
 from tests.support.oracle import Figures
 from tests.support.reporters import BOND, Operators, key_of

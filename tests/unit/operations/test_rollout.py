@@ -17,14 +17,15 @@ from rackstream.chain import deployments, roles
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.networks import MAIN_NETWORKS
+from rackstream.cli.console import status
+from rackstream.deployment import artifacts, rollout, system
+from rackstream.deployment.financing_contracts import offering_of
+from rackstream.deployment.record import Record
+from rackstream.deployment.role_holders import granted_so_far
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders
+from rackstream.errors import DeploymentError
 from rackstream.localnet import cluster_setup
-from rackstream.operations.console import status
-from rackstream.operations.deployment import artifacts, rollout, system
-from rackstream.operations.deployment.financing_contracts import offering_of
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.role_holders import granted_so_far
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import DeploymentError, RoleHolders
 from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.usd import make_older
 from tests.support.versions import installed, without, without_market
@@ -122,7 +123,7 @@ def test_findings__preview_on_a_chain_that_is_not_local__is_found(
 ) -> None:
     previews = {"Waterfall": record.deployment.contracts["Leases"]}
     deployments.save(tmp_path, replace(record.deployment, previews=previews))
-    monkeypatch.setattr("rackstream.operations.deployment.record.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.chain.verification.LOCAL_CHAIN_ID", 1)
 
     assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [
         ("Waterfall", "release")

@@ -11,10 +11,10 @@ from ape.api import AccountAPI
 from rich.console import Console
 
 from rackstream.chain import roles
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.deployment.record import Record
 from rackstream.formatting import utc
 from rackstream.operations import clusters
-from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment.record import Record
 from tests.support.enforcement import (
     DAY,
     FREEZE_SECONDS,

@@ -10,12 +10,12 @@ from ape import chain
 from ape.api import AccountAPI
 
 from rackstream.chain.contract_releases import load
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders, System
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.errors import Duplicated, Incoherent, Malformed, NotFound
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.rollout import roll_out
-from rackstream.operations.deployment.system import DeploymentError, RoleHolders, System
+from rackstream.errors import DeploymentError, Duplicated, Incoherent, Malformed, NotFound
 from rackstream.operations.events import newest_first
 from rackstream.operations.lifecycle import specifications
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId

@@ -12,14 +12,14 @@ from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import UnknownCluster
 from rackstream.formatting import utc
 from rackstream.operations import models, sweeps
 from rackstream.operations.commands.sweep import cli
-from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from tests.support.payments import FEE_NOTICE
 from tests.support.revenue import Books
 from tests.support.scenario import USD

@@ -9,10 +9,10 @@ import click
 import pytest
 from ape import chain
 
+from rackstream.deployment.network import simulate
 from rackstream.errors import ContractReverted
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import TradeRefused
-from rackstream.operations.deployment.network import simulate
 from rackstream.operations.trading.trader import Trader
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.errors import Malformed
-from rackstream.operations.deployment.system import DeploymentError, RoleHolders
+from rackstream.deployment.system import RoleHolders
+from rackstream.errors import DeploymentError, Malformed
 from rackstream.tables.numbers import parse_amounts
 
 RIGHT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"

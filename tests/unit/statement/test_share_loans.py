@@ -16,9 +16,9 @@ from rich.console import Console
 from rackstream.audit.checks.finding import Outcome, Section
 from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
+from rackstream.cli.console import statements
+from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.operations.clusters import appoint
-from rackstream.operations.console import statements
-from rackstream.operations.console.investor_verbs import InvestorConsole
 from rackstream.statement.income_statement import (
     IncomeStatement,
     MissingEvents,

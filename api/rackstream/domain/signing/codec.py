@@ -35,6 +35,22 @@ def parse_digest(text: object, field: str) -> Digest:
     return Digest(parse_hex(text, field, 32))
 
 
+def reference_of(text: str) -> bytes:
+    """Encode a payment's reference in 32 bytes: from hexadecimal, or text padded with zeros.
+
+    Raises ValueError if it does not fit.
+    """
+    if text.startswith("0x"):
+        word = bytes.fromhex(text[2:])
+        if len(word) != 32:
+            raise ValueError(f"{text} has {len(word)} bytes, a hexadecimal reference has 32")
+        return word
+    encoded = text.encode()
+    if len(encoded) > 32:
+        raise ValueError(f"{text!r} has {len(encoded)} bytes, a reference has at most 32")
+    return encoded.ljust(32, b"\0")
+
+
 def gpu_id_of(uuid: str) -> GpuId:
     """A GPU's id: keccak256 of its UUID as UTF-8 (in a recorded trace, of its container hash)."""
     return GpuId(keccak256(uuid.encode()))

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import cluster_option
 from rackstream.operations.command_line import (
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,
@@ -32,7 +32,7 @@ def cli(
     account: str | None, cluster_id: int, call_id: str, yes: bool, deployments: Path | None
 ) -> None:
     """Do what sponsor, trustee and lenders have agreed to."""
-    from rackstream.operations.deployment.financing_contracts import vehicle_of
+    from rackstream.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import consents
 
     sender = signer(account)

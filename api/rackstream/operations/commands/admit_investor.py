@@ -6,13 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -58,9 +53,9 @@ def cli(
     deployments: Path | None,
 ) -> None:
     """Attest to which investor a wallet belongs, so that it can receive shares."""
+    from rackstream.deployment.network import newest_time
     from rackstream.domain.signing.codec import parse_hex
     from rackstream.operations import admission as attestations
-    from rackstream.operations.deployment.network import newest_time
 
     provider = signer(account)
     if investor_id is not None:

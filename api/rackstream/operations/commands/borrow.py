@@ -6,15 +6,11 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import SixDecimals, UtcTime, Wallet, cluster_option, loan_option
 from rackstream.operations.command_line import (
-    SixDecimals,
-    UtcTime,
-    Wallet,
     account_option,
-    cluster_option,
     command,
     confirm,
-    loan_option,
     open_record,
     signer,
     yes_option,
@@ -82,7 +78,7 @@ def cli(
     They are in force once sponsor, trustee and the agent of any older loan have agreed (`consent`)
     and somebody runs `act`. From the first deposit on they are final.
     """
-    from rackstream.operations.deployment.financing_contracts import vehicle_of
+    from rackstream.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import borrowing, consents
     from rackstream.operations.lending.loans import facility_of
 

@@ -7,14 +7,8 @@ from pathlib import Path
 import click
 
 from rackstream.config_files import read_text
-from rackstream.operations.command_line import (
-    EPOCH_HELP,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import EPOCH_HELP, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 _NEEDED = {"hardware": (), "root": ("url",), "energy": ("url", "gpu")}
 """The options that each proof needs."""

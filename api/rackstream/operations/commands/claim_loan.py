@@ -6,14 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    Wallet,
-    account_option,
-    cluster_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import Wallet, cluster_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -22,8 +16,8 @@ from rackstream.operations.command_line import (
 @click.option("--owner", type=Wallet(), help="The lender. Default: the account that signs.")
 def cli(account: str | None, cluster_id: int, owner: str | None, deployments: Path | None) -> None:
     """Pay a lender what a cluster has repaid, from all loans of the cluster."""
+    from rackstream.deployment.financing_contracts import offered_vehicle_of
     from rackstream.formatting import exact_dollars
-    from rackstream.operations.deployment.financing_contracts import offered_vehicle_of
     from rackstream.operations.lending.loans import claim_loans
 
     sender = signer(account)

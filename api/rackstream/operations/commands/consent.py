@@ -6,11 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import UtcTime, Wallet, cluster_option
 from rackstream.operations.command_line import (
-    UtcTime,
-    Wallet,
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,
@@ -62,7 +60,7 @@ def cli(
     deposits to open loans, which would still pay the old one.
     """
     from rackstream.chain import roles
-    from rackstream.operations.deployment.financing_contracts import offering_of, vehicle_of
+    from rackstream.deployment.financing_contracts import offering_of, vehicle_of
     from rackstream.operations.lending import consents
     from rackstream.operations.lending.loans import facility_of
 

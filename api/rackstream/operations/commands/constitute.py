@@ -7,10 +7,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import InputFile, cluster_option
 from rackstream.operations.command_line import (
-    InputFile,
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,

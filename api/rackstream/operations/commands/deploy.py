@@ -6,13 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    Function,
-    Wallet,
-    account_option,
-    command,
-    signer,
-)
+from rackstream.kit.cli.options import Wallet
+from rackstream.operations.command_line import Function, account_option, command, signer
 from rackstream.types import DISPUTE_WINDOW_SECONDS
 
 _SYSTEM_ROLES = ("admin", "registrar", "guardian", "compliance", "oracle-admin", "arbiter")
@@ -83,15 +78,16 @@ def cli(
     chain and their own release, and are never deployed again. Roles that somebody holds need not be
     named again.
     """
-    from rackstream.operations.deployment.published import require_own
-    from rackstream.operations.deployment.record import DIRECTORY, Record
-    from rackstream.operations.deployment.role_holders import granted_so_far
-    from rackstream.operations.deployment.rollout import (
+    from rackstream.chain.deployments import DIRECTORY
+    from rackstream.deployment.record import Record
+    from rackstream.deployment.role_holders import granted_so_far
+    from rackstream.deployment.rollout import (
         holders_of,
         is_temporary_chain,
         rehearse,
         roll_out,
     )
+    from rackstream.operations.command_line import require_own
 
     if test_dollar and stablecoin is not None:
         raise click.UsageError("--stablecoin and --test-dollar exclude each other")

@@ -6,12 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import Reference, SixDecimals, Wallet, cluster_option
 from rackstream.operations.command_line import (
-    Reference,
-    SixDecimals,
-    Wallet,
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import cluster_option
 from rackstream.operations.command_line import (
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,

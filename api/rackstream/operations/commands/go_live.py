@@ -6,15 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    InputFile,
-    Reference,
-    account_option,
-    cluster_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import InputFile, Reference, cluster_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -53,9 +46,9 @@ def cli(
     If the shares were offered (`rackstream run offer`), the trustee signs and certifies that the
     hardware is installed.
     """
+    from rackstream.deployment.financing_contracts import find_vehicle
     from rackstream.operations import gpu_manifests
     from rackstream.operations.clusters import go_live, require_cluster
-    from rackstream.operations.deployment.financing_contracts import find_vehicle
     from rackstream.operations.raising import sale
 
     if manifest is not None and reporter is None:

@@ -18,9 +18,9 @@ def cli(model: str | None, region: str | None, with_leases: bool, deployments: P
 
     Every input is an event on chain, so anybody can compute it again.
     """
+    from rackstream.cli.console import index_tables
     from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
-    from rackstream.operations.console import index_tables
-    from rackstream.operations.console.investor_verbs import standard_output
+    from rackstream.kit.cli.tables import standard_output
 
     output = standard_output()
     block, leases = index_tables.read_new_leases(open_record(deployments))

@@ -9,16 +9,8 @@ from typing import Any, Final
 
 import click
 
-from rackstream.operations.command_line import (
-    InputFile,
-    SixDecimals,
-    UtcTime,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    yes_option,
-)
+from rackstream.kit.cli.options import InputFile, SixDecimals, UtcTime, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, yes_option
 
 _ACTIONS: Final[Collection[str]] = (
     "post",

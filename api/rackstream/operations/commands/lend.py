@@ -6,12 +6,11 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import cluster_option, loan_option
 from rackstream.operations.command_line import (
     account_option,
-    cluster_option,
     command,
     confirm,
-    loan_option,
     open_record,
     signer,
     yes_option,
@@ -38,9 +37,9 @@ def cli(
 
     The money goes straight to whoever sells the hardware. The cluster's income repays it.
     """
+    from rackstream.cli.console.loan_verbs import terms_of
+    from rackstream.deployment.financing_contracts import vehicle_of
     from rackstream.formatting import exact_dollars
-    from rackstream.operations.console.loan_verbs import terms_of
-    from rackstream.operations.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import loans
 
     wanted = WantedPayment(amount, total)

@@ -8,14 +8,8 @@ from pathlib import Path
 import click
 
 from rackstream.config_files import read_json
-from rackstream.operations.command_line import (
-    Reference,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import Reference, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command

@@ -6,13 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    account_option,
-    cluster_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import cluster_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command

@@ -8,14 +8,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.cli.legacy.spelling import chosen_action
 from rackstream.formatting import price
+from rackstream.kit.cli.options import InputFile, SixDecimals, UtcTime, cluster_option
 from rackstream.operations.command_line import (
-    InputFile,
-    SixDecimals,
-    UtcTime,
     account_option,
-    chosen_action,
-    cluster_option,
     command,
     confirm,
     open_record,
@@ -27,7 +24,7 @@ from rackstream.tables.options import layout_option
 from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
-    from rackstream.operations.deployment.record import Record
+    from rackstream.deployment.record import Record
 
 _FORMAT: Final = ("time_column", "price_column", "unit", "usd_rate", "only", "layout")
 _ACTIONS: Final = {
@@ -82,7 +79,7 @@ def cli(
     The cluster pays its operator the registered tariff. --prices compares that with the supplier's
     price of each final hour. No hour is paid back twice. --cluster alone lists the curtailments.
     """
-    from rackstream.operations.console.investor_verbs import standard_output
+    from rackstream.kit.cli.tables import standard_output
     from rackstream.operations.power.power_tables import curtailment_table
 
     given.update(only=given["only"] or None, layout=layout if layout.text else None)
@@ -100,7 +97,7 @@ def cli(
 def _settle(
     record: Record, cluster_id: int, account: str | None, yes: bool, given: dict[str, Any]
 ) -> None:
-    from rackstream.operations.console.investor_verbs import standard_output
+    from rackstream.kit.cli.tables import standard_output
     from rackstream.operations.power import power_bill
     from rackstream.operations.power.power_bill import REBATE, period_of
     from rackstream.operations.power.power_tables import bill_table

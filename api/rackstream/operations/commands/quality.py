@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import cluster_option, command, open_record
+from rackstream.kit.cli.options import cluster_option
+from rackstream.operations.command_line import command, open_record
 
 
 @command
@@ -23,8 +24,8 @@ def cli(cluster_id: int, hours: int, as_json: bool, deployments: Path | None) ->
     """Show unbilled GPU time and income from related parties, by the hour."""
     import json
 
-    from rackstream.operations.console import revenue_audit
-    from rackstream.operations.console.investor_verbs import standard_output
+    from rackstream.cli.console import revenue_audit
+    from rackstream.kit.cli.tables import standard_output
 
     audited = revenue_audit.read_hours(open_record(deployments), cluster_id, hours)
     if as_json:

@@ -6,14 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    InputFile,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import InputFile, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -53,7 +47,7 @@ def cli(
     from rackstream.errors import host_of
     from rackstream.operations import cluster_file, gpu_manifests
     from rackstream.operations.clusters import register_cluster
-    from rackstream.operations.deployment.published import require_own
+    from rackstream.operations.command_line import require_own
 
     registrar = signer(account)
     cluster = cluster_file.read(path, changes)

@@ -6,14 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    SixDecimals,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import SixDecimals, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command

@@ -6,16 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    Reference,
-    UtcTime,
-    Wallet,
-    account_option,
-    cluster_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import Reference, UtcTime, Wallet, cluster_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -43,9 +35,9 @@ def cli(
 
     `rackstream run quality` shows payments of related customers separately.
     """
+    from rackstream.deployment.network import newest_time
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.operations.clusters import require_cluster
-    from rackstream.operations.deployment.network import newest_time
 
     if is_over and since is not None:
         raise click.UsageError("--end always acts from the next hour on, so it excludes --since")

@@ -6,12 +6,11 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import cluster_option, loan_option
 from rackstream.operations.command_line import (
     account_option,
-    cluster_option,
     command,
     confirm,
-    loan_option,
     open_record,
     signer,
     yes_option,
@@ -39,8 +38,8 @@ def cli(
     The loan takes no more than is owed. Interest grows by the second: to repay everything, name a
     little more than the debt.
     """
+    from rackstream.deployment.financing_contracts import offered_vehicle_of
     from rackstream.formatting import exact_dollars
-    from rackstream.operations.deployment.financing_contracts import offered_vehicle_of
     from rackstream.operations.lending import loans, repayments
 
     wanted = WantedPayment(amount, total)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import Wallet
 from rackstream.operations.command_line import (
-    Wallet,
     account_option,
     command,
     confirm,

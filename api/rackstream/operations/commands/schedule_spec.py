@@ -6,15 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    InputFile,
-    UtcTime,
-    account_option,
-    cluster_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import InputFile, UtcTime, cluster_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -61,10 +54,10 @@ def cli(
     What cannot cost the holders anything, such as another GPU in the place of a broken one, needs a
     full hour's notice; any other change seven days.
     """
+    from rackstream.deployment.financing_contracts import find_vehicle
     from rackstream.domain.telemetry.epochs import epoch_start
     from rackstream.formatting import utc
     from rackstream.operations import gpu_manifests
-    from rackstream.operations.deployment.financing_contracts import find_vehicle
     from rackstream.operations.lifecycle import specifications
 
     if withdraw and (manifest or pairs or changes or not_before or dry_run):

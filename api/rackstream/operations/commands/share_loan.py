@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from rackstream.cli.legacy.spelling import chosen_action
+from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.operations.command_line import (
-    SixDecimals,
-    Wallet,
     account_option,
-    chosen_action,
     command,
     open_record,
     signer,
@@ -86,8 +85,8 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
     lies in a loan wallet, and its income repays the loan. If a transaction would be refused, the
     command names the reason and signs nothing.
     """
-    from rackstream.operations.console.investor_verbs import standard_output
-    from rackstream.operations.console.share_loan_verbs import ShareLoanVerbs
+    from rackstream.cli.console.share_loan_verbs import ShareLoanVerbs
+    from rackstream.kit.cli.tables import standard_output
     from rackstream.operations.trading.loan_party import ShareLoanParty
     from rackstream.operations.trading.signing import confirm_plan
 

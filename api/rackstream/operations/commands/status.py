@@ -15,8 +15,9 @@ def cli(deployments: Path | None) -> None:
 
     Exit status 1 if the record differs from the chain or the sources.
     """
-    from rackstream.operations.console.status import show
-    from rackstream.operations.deployment.record import DIRECTORY, Record
+    from rackstream.chain.deployments import DIRECTORY
+    from rackstream.cli.console.status import show
+    from rackstream.deployment.record import Record
 
     if not show(Record(deployments or DIRECTORY)):
         raise click.ClickException(

@@ -6,10 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import Wallet, cluster_option
 from rackstream.operations.command_line import (
-    Wallet,
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,

@@ -6,16 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    DOCUMENT_HELP,
-    Reference,
-    account_option,
-    cluster_option,
-    command,
-    loan_option,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import DOCUMENT_HELP, Reference, cluster_option, loan_option
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -38,7 +30,7 @@ def cli(
 
     Holders get nothing meanwhile. Afterwards the loan is ahead of its schedule, and they get more.
     """
-    from rackstream.operations.deployment.financing_contracts import offered_vehicle_of
+    from rackstream.deployment.financing_contracts import offered_vehicle_of
     from rackstream.operations.lending.loans import facility_of
 
     trustee = signer(account)

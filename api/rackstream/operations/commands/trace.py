@@ -40,8 +40,8 @@ def cli(
     """
     import json
 
-    from rackstream.operations.console import payment_trace
-    from rackstream.operations.console.investor_verbs import standard_output
+    from rackstream.cli.console import payment_trace
+    from rackstream.kit.cli.tables import standard_output
 
     if path is not None and receipt_id is None and url is None:
         proven = payment_trace.read(path)

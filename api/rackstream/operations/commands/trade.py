@@ -7,11 +7,10 @@ from typing import Any, Final
 
 import click
 
+from rackstream.cli.legacy.spelling import chosen_action
+from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.operations.command_line import (
-    SixDecimals,
-    Wallet,
     account_option,
-    chosen_action,
     command,
     open_record,
     signer,
@@ -49,10 +48,10 @@ def cli(account: str | None, yes: bool, deployments: Path | None, **given: Any) 
     is taken, and then move together. If a trade would be refused, the command names the reason and
     the nearest numbers of shares that would pass, and signs nothing.
     """
+    from rackstream.cli.console.trade_verbs import TradeVerbs
     from rackstream.features.trades.messages import describe_outcome
     from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft
-    from rackstream.operations.console.investor_verbs import standard_output
-    from rackstream.operations.console.trade_verbs import TradeVerbs
+    from rackstream.kit.cli.tables import standard_output
     from rackstream.operations.trading.signing import confirm_plan
     from rackstream.operations.trading.trader import Trader
 

@@ -6,12 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    cluster_option,
-    command,
-    epoch_option,
-    open_record,
-)
+from rackstream.kit.cli.options import cluster_option, epoch_option
+from rackstream.operations.command_line import command, open_record
 
 
 @command

@@ -6,13 +6,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    SixDecimals,
-    Wallet,
-    cluster_option,
-    command,
-    open_record,
-)
+from rackstream.kit.cli.options import SixDecimals, Wallet, cluster_option
+from rackstream.operations.command_line import command, open_record
 
 
 @command

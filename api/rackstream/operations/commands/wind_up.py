@@ -6,13 +6,9 @@ from pathlib import Path
 
 import click
 
+from rackstream.kit.cli.options import DOCUMENT_HELP, Reference, SixDecimals, Wallet, cluster_option
 from rackstream.operations.command_line import (
-    DOCUMENT_HELP,
-    Reference,
-    SixDecimals,
-    Wallet,
     account_option,
-    cluster_option,
     command,
     confirm,
     open_record,
@@ -49,7 +45,7 @@ def cli(
 
     Once all have agreed and 14 days have passed, the payer runs `act`. Lenders are repaid first.
     """
-    from rackstream.operations.deployment.financing_contracts import vehicle_of
+    from rackstream.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import borrowing, consents
     from rackstream.operations.lifecycle.retirement import ProceedsKind
 

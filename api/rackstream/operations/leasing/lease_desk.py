@@ -12,6 +12,9 @@ from ape.api import AccountAPI, ReceiptAPI
 from ape.exceptions import ContractLogicError
 
 from rackstream.chain.views import ClusterSpec, cluster_spec
+from rackstream.deployment.network import query_chain, simulate
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import instance
 from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.leases.ssh_key import SshKey
@@ -20,9 +23,6 @@ from rackstream.errors import ContractReverted, NoStatement, NotFound
 from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.features.leases.reader.book import LeaseBook, LeaseReader, PostedLeaseOffer
 from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
-from rackstream.operations.deployment.network import query_chain, simulate
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import instance
 from rackstream.operations.events import events_of
 from rackstream.operations.income import approve
 from rackstream.operations.leasing.lease_refusals import (

@@ -9,11 +9,11 @@ from typing import Any, Final
 from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.system import System
 from rackstream.errors import ContractReverted, InvalidInput
 from rackstream.features.leases.contract import LeaseOffer
 from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.formatting import utc
-from rackstream.operations.deployment.system import System
 from rackstream.types import EPOCH_SECONDS
 
 MAX_LEASE_GPUS: Final = 2_048

@@ -16,8 +16,12 @@ from ape.exceptions import ContractLogicError
 
 from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
+from rackstream.deployment.role_holders import holders_by_role
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import NotFound, UndecodableAnswer
+from rackstream.errors import DeploymentError, NotFound, UndecodableAnswer
 from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING, describe_call
 from rackstream.features.offerings import contract as offering_contract
 from rackstream.features.offerings.contract import Office
@@ -28,10 +32,6 @@ from rackstream.features.offerings.reader.pending_calls import (
     pending_payee,
 )
 from rackstream.formatting import exact_dollars, utc
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.role_holders import holders_by_role
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.income import approve
 from rackstream.operations.lending.loans import debts_of, facilities_of
 from rackstream.types import Address

@@ -9,16 +9,16 @@ from typing import Final
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.errors import NotFound
+from rackstream.deployment.network import newest_time
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System, instance
+from rackstream.errors import DeploymentError, NotFound
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
-from rackstream.operations.deployment.network import newest_time
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System, instance
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.income import approve
 from rackstream.operations.raising.offering_refusals import holding_rule

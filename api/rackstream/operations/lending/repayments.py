@@ -7,10 +7,10 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.features.offerings.contract import first_block
 from rackstream.formatting import exact_dollars, utc
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.income import approve
 from rackstream.operations.lending.loans import NOW

@@ -7,8 +7,8 @@ from enum import IntEnum
 from ape.api import AccountAPI
 
 from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.system import System
 from rackstream.operations.clusters import require_cluster, share_of
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of
 from rackstream.operations.income import approve
 

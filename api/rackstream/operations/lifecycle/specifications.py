@@ -9,17 +9,24 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.views import text_of
+from rackstream.deployment.financing_contracts import find_vehicle
+from rackstream.deployment.network import simulate
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.errors import ContractReverted, Duplicated, Incoherent, Malformed, NotFound
+from rackstream.errors import (
+    ContractReverted,
+    DeploymentError,
+    Duplicated,
+    Incoherent,
+    Malformed,
+    NotFound,
+)
 from rackstream.formatting import utc
 from rackstream.operations.cluster_file import SPEC_FIELDS, TEXT_FIELDS, parse_spec_field
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.deployment.financing_contracts import find_vehicle
-from rackstream.operations.deployment.network import simulate
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, System
 from rackstream.operations.events import newest_first
 from rackstream.operations.income import apply_spec
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Epoch

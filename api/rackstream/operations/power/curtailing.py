@@ -12,13 +12,13 @@ from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import cluster_spec
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
 from rackstream.errors import Conflict, InvalidInput, NotFound, OutOfRange
 from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
 from rackstream.formatting import utc
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.power.power_bill import kwh_with_cooling, period_of
 from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
 

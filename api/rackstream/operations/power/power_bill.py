@@ -14,13 +14,14 @@ from ape.api import AccountAPI
 
 from rackstream.chain import roles
 from rackstream.chain.views import ClusterSpec, IncomeKind, cluster_spec
+from rackstream.cli.console.views import read_epochs
+from rackstream.deployment.record import Record
+from rackstream.domain.signing.codec import reference_of
 from rackstream.errors import Conflict, NotAuthorised, NotFound
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.console.views import read_epochs
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.events import newest_first
-from rackstream.operations.income import pay, reference_of
+from rackstream.operations.income import pay
 from rackstream.operations.power.price_file import PowerPrices
 from rackstream.types import BPS, EPOCH_SECONDS
 

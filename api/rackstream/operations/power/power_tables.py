@@ -7,9 +7,9 @@ from itertools import groupby
 
 from rich.table import Table
 
+from rackstream.deployment.record import Record
 from rackstream.formatting import dollars, exact_dollars, price, utc
-from rackstream.operations.console.tables import numbers, table_of
-from rackstream.operations.deployment.record import Record
+from rackstream.kit.cli.tables import numbers, table_of
 from rackstream.operations.power.curtailing import read_curtailments
 from rackstream.operations.power.power_bill import GRID_PAYMENT, PowerBill, payments_for, period_of
 from rackstream.types import EPOCH_SECONDS

@@ -10,12 +10,11 @@ from typing import Any, Final
 
 from ape.contracts import ContractInstance
 
-from rackstream.errors import ContractReverted
+from rackstream.deployment.network import simulate
+from rackstream.errors import ContractReverted, DeploymentError
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, shares, utc
-from rackstream.operations.deployment.network import simulate
-from rackstream.operations.deployment.system import DeploymentError
 
 SHARE: Final = 10**6
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from ape.api import AccountAPI
 
+from rackstream.deployment.financing_contracts import offering_of
+from rackstream.deployment.record import Record
 from rackstream.features.offerings.contract import first_block
 from rackstream.formatting import exact_dollars
-from rackstream.operations.deployment.financing_contracts import offering_of
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.events import newest_first
 from rackstream.operations.income import approve
 from rackstream.operations.raising.offering_refusals import OfferingRefused

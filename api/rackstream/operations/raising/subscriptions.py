@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 
+from rackstream.deployment.financing_contracts import offering_of
+from rackstream.deployment.record import Record
 from rackstream.formatting import exact_dollars
+from rackstream.kit.cli.failures import describe_error
 from rackstream.operations.clusters import require_cluster
-from rackstream.operations.deployment.financing_contracts import offering_of
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.events import events_of
-from rackstream.operations.failures import describe_error
 from rackstream.operations.income import approve
 from rackstream.operations.raising.offering_refusals import OfferingRefused, require_possible
 from rackstream.operations.raising.sale import subscribers

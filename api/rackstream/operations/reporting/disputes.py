@@ -10,13 +10,13 @@ from typing import Any
 from ape.api import AccountAPI
 
 from rackstream.chain.views import cluster_spec
+from rackstream.deployment.network import newest_time
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import gpu_id_of, parse_hex, parse_uint, to_hex
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import InvalidInput, Malformed, NotFound, UnknownGpu
 from rackstream.formatting import dollars, utc
-from rackstream.operations.deployment.network import newest_time
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import PastEvent, events_of, newest_first
 from rackstream.operations.reporting import posted_reports, report_verification
 from rackstream.operations.reporting.posted_reports import FIELDS, ClusterEpoch, describe_figures

@@ -10,12 +10,12 @@ from ape import chain
 
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.views import PostedCall, ReportHeader
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.equivocation import SignedReport
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import NotFound, ReportNotFound
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import newest_first
 from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch, Signature
 

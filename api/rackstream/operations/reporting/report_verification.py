@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 
 import httpx
 
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import InvalidInput, Malformed, NotFound, reason_of
 from rackstream.formatting import percent
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import newest_first
 from rackstream.operations.reporting import posted_reports
 from rackstream.types import UINT32_MAX, UINT256_MAX, Digest

@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from ape.api import AccountAPI
 from pydantic_core import from_json
 
+from rackstream.deployment.network import connected_chain_id
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.domain.signing.eip712 import reporter_registry_domain
 from rackstream.domain.signing.signatures import Signer
@@ -15,9 +18,6 @@ from rackstream.domain.telemetry.equivocation import SignedReport, parse_signed_
 from rackstream.domain.telemetry.reports import possession_message
 from rackstream.errors import Malformed
 from rackstream.formatting import dollars, utc
-from rackstream.operations.deployment.network import connected_chain_id
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import System
 from rackstream.operations.events import events_of, newest_first
 from rackstream.types import DISPUTE_WINDOW_SECONDS, UINT256_MAX, Address
 

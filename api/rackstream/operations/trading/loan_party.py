@@ -10,12 +10,12 @@ from ape.api import AccountAPI
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.plan import Plan
+from rackstream.deployment.network import newest_time, query_chain
+from rackstream.deployment.record import Record
 from rackstream.errors import NotFound
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.share_loans.plans.desk import ShareLoanDesk
 from rackstream.operations import admission
-from rackstream.operations.deployment.network import newest_time, query_chain
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.trading.signing import send_plan
 from rackstream.types import Address
 

@@ -12,10 +12,10 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.views import Log
+from rackstream.deployment.network import query_chain
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.errors import ChainUnavailable
 from rackstream.operations.command_line import confirm
-from rackstream.operations.deployment.network import query_chain
 
 
 def confirm_plan(plan: Plan, *, again: bool, yes: bool) -> None:

@@ -9,9 +9,9 @@ from ape.api import AccountAPI
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.plan import Plan
+from rackstream.deployment.network import query_chain
+from rackstream.deployment.record import Record
 from rackstream.features.trades.plans import OfferDraft, TradePlanner
-from rackstream.operations.deployment.network import query_chain
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.trading.signing import send_plan
 from rackstream.types import Address
 

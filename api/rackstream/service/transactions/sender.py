@@ -29,7 +29,7 @@ from typing import Final, Protocol
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.transactions import Refusal, Transaction, refusal_of
+from rackstream.chain.transactions import Refusal, Transaction, refusal_of, with_margin
 from rackstream.chain.views import Fees
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
@@ -52,11 +52,6 @@ PAUSE_SECONDS: Final = 2.0
 # Nodes demand at least a tenth more for a replacement.
 _REPLACEMENT_NUMERATOR: Final = 5
 _REPLACEMENT_DENOMINATOR: Final = 4
-
-# Margin for changes after the estimate: another report in the same block makes storage slots more
-# expensive.
-_GAS_NUMERATOR: Final = 5
-_GAS_DENOMINATOR: Final = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +249,7 @@ class Sender:
                 nonce=nonce,
                 to=call.to,
                 data=call.data,
-                gas_limit=gas * _GAS_NUMERATOR // _GAS_DENOMINATOR,
+                gas_limit=with_margin(gas),
                 fees=fees,
             ),
         )

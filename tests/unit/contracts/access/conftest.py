@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.scenario import Scenario
 
 

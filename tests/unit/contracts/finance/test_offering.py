@@ -7,8 +7,8 @@ from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment.financing_contracts import REPLACEMENT_NOTICE_SECONDS
-from rackstream.operations.deployment.system import RoleHolders, configure
+from rackstream.deployment.financing_contracts import REPLACEMENT_NOTICE_SECONDS
+from rackstream.deployment.system import RoleHolders, configure
 from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.raising import HARD_CAP, PRICE, Raise, offer_shares
 from tests.support.revenue import REF

@@ -8,7 +8,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.disputes import CHALLENGE_BOND, WINDOW, Courtroom
 from tests.support.isolation import restored_chain
 from tests.support.oracle import ReporterGroup, reporter_keys

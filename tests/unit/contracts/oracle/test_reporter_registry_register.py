@@ -9,7 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_account import Account
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.hostile import Vice
 from tests.support.oracle import malleated
 from tests.support.reporters import BOND, Operators, key_of, possession

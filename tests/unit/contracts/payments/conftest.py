@@ -11,7 +11,7 @@ from ape.contracts import ContractInstance
 from eth_account.signers.local import LocalAccount
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import System, selector
+from rackstream.deployment.system import System, selector
 from tests.support.isolation import restored_chain
 from tests.support.payments import FOREVER, CollectingGateway, deploy_payments, key_of
 from tests.support.scenario import SHARE, USD, Scenario

@@ -9,7 +9,7 @@ from ape import project, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.hostile import Vice, deploy_hostile, less_fee
 from tests.support.payments import FEE_NOTICE, FOREVER, CollectingGateway, deploy_payments, events
 from tests.support.scenario import USD, Scenario

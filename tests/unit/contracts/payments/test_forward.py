@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_account.signers.local import LocalAccount
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.hostile import REENTRANT, Hostile, Moment, Vice, deploy_hostile
 from tests.support.payments import DAY, FOREVER, ROOT, CollectingGateway, events
 from tests.support.scenario import USD

@@ -11,7 +11,7 @@ from ape import project
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.hostile import REENTRANT, Hostile, Moment, Vice, deploy_hostile, error, less_fee
 from tests.support.payments import ROOT, CollectingGateway
 from tests.support.scenario import USD

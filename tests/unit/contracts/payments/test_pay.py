@@ -7,8 +7,8 @@ from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.work import NO_MODEL
-from rackstream.operations.deployment.system import System
 from tests.support.hostile import Vice, deploy_hostile, less_fee
 from tests.support.payments import DAY, FEE_NOTICE, ROOT, CollectingGateway, events
 from tests.support.scenario import USD

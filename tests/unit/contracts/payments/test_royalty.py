@@ -11,8 +11,8 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_account.signers.local import LocalAccount
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.work import NO_MODEL
-from rackstream.operations.deployment.system import System
 from tests.support.payments import FEE_NOTICE, ROOT, CollectingGateway, events
 from tests.support.scenario import USD
 from tests.support.x402 import SettlingGateway

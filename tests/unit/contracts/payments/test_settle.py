@@ -10,7 +10,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_utils.abi import function_signature_to_4byte_selector
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.payments import DAY, ROOT, CollectingGateway, events, key_of
 from tests.support.scenario import USD
 from tests.support.usd import as_bytes, sign_usd

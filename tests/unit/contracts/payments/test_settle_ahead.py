@@ -8,8 +8,8 @@ import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI, ReceiptAPI
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.work import NO_MODEL
-from rackstream.operations.deployment.system import System
 from tests.support.payments import DAY, ROOT, CollectingGateway, events
 from tests.support.scenario import USD
 from tests.support.x402 import SettlingGateway

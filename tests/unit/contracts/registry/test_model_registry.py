@@ -7,9 +7,9 @@ from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
+from rackstream.deployment.system import System
 from rackstream.domain.payments.work import model_id_of
 from rackstream.domain.signing.codec import parse_address
-from rackstream.operations.deployment.system import System
 from tests.support.payments import events
 
 NAME = "llama-70b"

@@ -6,7 +6,7 @@ import ape
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import System, deploy_share
+from rackstream.deployment.system import System, deploy_share
 from tests.support.registry import Status
 from tests.support.scenario import Scenario
 

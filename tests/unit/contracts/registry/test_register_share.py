@@ -8,7 +8,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.utils import ZERO_ADDRESS
 
-from rackstream.operations.deployment.system import System, deploy_share
+from rackstream.deployment.system import System, deploy_share
 from tests.support.registry import Status
 from tests.support.scenario import Scenario
 

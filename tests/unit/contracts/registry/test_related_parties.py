@@ -7,7 +7,7 @@ from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import System
+from rackstream.deployment.system import System
 from tests.support.access import MISSING_POWER, UNAUTHORIZED, error_arguments, revert_data
 from tests.support.scenario import EPOCH_SECONDS, Scenario, current_epoch
 

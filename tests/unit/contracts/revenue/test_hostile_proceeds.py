@@ -14,7 +14,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.operations.deployment.system import RoleHolders, deploy_system
+from rackstream.deployment.system import RoleHolders, deploy_system
 from tests.support.hostile import (
     REENTRANT,
     Hostile,

@@ -16,7 +16,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.operations.deployment.system import RoleHolders, deploy_system
+from rackstream.deployment.system import RoleHolders, deploy_system
 from tests.support.hostile import (
     REENTRANT,
     Hostile,

@@ -9,7 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_utils.crypto import keccak
 
-from rackstream.operations.deployment import contract_build
+from rackstream.deployment import contract_build
 from tests.support.income import DAY, MIN_SUPPLY, SCALE, OpenShare, deploy_open_share
 from tests.support.scenario import SHARE, USD, Scenario, travel_to
 

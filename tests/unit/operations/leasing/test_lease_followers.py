@@ -11,6 +11,7 @@ from ape import chain
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
+from rackstream.cli.console.revenue_audit import read_hours
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
@@ -20,7 +21,6 @@ from rackstream.features.leases.contract import Leases
 from rackstream.features.leases.reader.book import LeaseReader
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
-from rackstream.operations.console.revenue_audit import read_hours
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
 from tests.support.keeper import send_tasks, task_context

@@ -17,12 +17,12 @@ from ape.exceptions import ContractLogicError
 from rich.console import Console
 
 from rackstream.chain import roles
+from rackstream.cli.console import loan_verbs
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.deployment.record import Record
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.errors import ContractReverted, Incoherent, NotFound
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.operations.console import loan_verbs
-from rackstream.operations.console.investor_verbs import InvestorConsole
-from rackstream.operations.deployment.record import Record
 from rackstream.operations.lending.consents import NotReady
 from rackstream.operations.lending.loans import LendingRefused
 from rackstream.operations.lifecycle.retirement import ProceedsKind

@@ -9,12 +9,12 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
+from rackstream.deployment.network import simulate
 from rackstream.errors import ContractReverted, NotFound, UnknownCluster
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
 from rackstream.formatting import price
-from rackstream.operations.deployment.network import simulate
 from rackstream.operations.trading.loan_party import ShareLoanParty
 from tests.support.marketplace import FUNDS
 from tests.support.revenue import REF

@@ -1,0 +1,258 @@
+"""Accounts that sign for people, and the one way in which their plans are sent."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
+
+from rackstream.chain import recording
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Contract, DecodedEvent
+from rackstream.chain.explain import explain
+from rackstream.chain.plan import Plan, Planner, Step, simulate, with_role
+from rackstream.chain.platform import InsufficientFunds, Platform
+from rackstream.chain.transactions import Refusal, refusal_of, with_margin
+from rackstream.chain.views import Log, Receipt
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import ChainError, ContractReverted, KeyRefused, NodeRefused, Unavailable
+from rackstream.formatting import counted
+from rackstream.keys import refuse_well_known
+from rackstream.types import Address, Signature
+
+MINING_SECONDS: Final = 600
+"""How long a command waits for a transaction."""
+
+_POLL_SECONDS: Final = 0.5
+
+
+class NotMined(Unavailable):
+    """A transaction was sent and may still be mined."""
+
+    code = "not-mined"
+
+
+class StepsFailed(ChainError):
+    """Some steps of a plan failed; `sent` has the others."""
+
+    code = "steps-failed"
+
+    def __init__(self, failures: list[str], sent: Sent) -> None:
+        lines = "\n".join(f"  - {failure}" for failure in failures)
+        super().__init__(f"{counted(len(failures), 'transaction')} failed:\n{lines}")
+        self.sent = sent
+
+
+class Signer:
+    """An account that signs transactions and messages. This base class has no key: it stands for an
+    account that signs elsewhere, for which plans can only be simulated."""
+
+    def __init__(self, address: Address) -> None:
+        self.address = address
+
+    async def send(self, client: ChainClient, step: Step) -> Receipt:
+        """Send a step and wait until it is mined.
+
+        Raises:
+            KeyRefused: The key is publicly known, and the chain is not local.
+            ContractReverted: It would fail, or has failed.
+            InsufficientFunds: The account cannot pay for gas.
+            NotMined: It is still pending.
+        """
+        refuse_well_known(self.address, client.chain_id)
+        call = {"from": self.address, "data": to_hex(step.data)}
+        if step.to is not None:
+            call["to"] = step.to
+        try:
+            tx_hash = await self._submit(client, step, with_margin(await client.estimate(call)))
+        except NodeRefused as refusal:
+            if refusal_of(refusal.reason) is not Refusal.INSUFFICIENT_FUNDS and (
+                await client.balance_of(self.address)
+            ):
+                raise
+            raise InsufficientFunds(
+                f"{self.address} cannot pay for gas on chain {client.chain_id}: send it some of"
+                " the chain’s coin (ETH on Ethereum and Base)",
+                value=self.address,
+            ) from refusal
+        receipt = await client.wait_for_receipt(tx_hash, MINING_SECONDS)
+        if receipt is None:
+            raise NotMined(
+                f"transaction {to_hex(tx_hash)} is not mined after {MINING_SECONDS} s. It may"
+                " still be: look it up before you try again",
+                value=to_hex(tx_hash),
+            )
+        if not receipt.succeeded:
+            # The state has changed since the estimate. The same call tells how.
+            await client.request("eth_call", [call, hex(receipt.block_number)])
+            raise ChainError(f"transaction {to_hex(tx_hash)} failed", value=to_hex(tx_hash))
+        return receipt
+
+    def sign(self, typed_data: Mapping[str, Any]) -> Signature:
+        """Sign a message in the format of `eth_signTypedData` (EIP-712). Raises KeyRefused."""
+        refuse_well_known(self.address, typed_data["domain"]["chainId"])
+        return self._sign(typed_data)
+
+    async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
+        """Sign a transaction and hand it to the node; returns its hash."""
+        raise KeyRefused(f"the key of {self.address} is not here", value=self.address)
+
+    def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
+        raise KeyRefused(f"the key of {self.address} is not here", value=self.address)
+
+
+class KeySigner(Signer):
+    """Signs with a private key, through web3. `unlock` returns the key; it is called before the
+    first signature, so that nobody types a passphrase before seeing the plan."""
+
+    def __init__(self, address: Address, unlock: Callable[[], bytes]) -> None:
+        super().__init__(address)
+        self._unlock = unlock
+
+    @cached_property
+    def _account(self) -> Any:
+        # web3 takes a second to import, which commands that only read do not spend.
+        from web3 import Account
+
+        account = Account.from_key(self._unlock())
+        if account.address != self.address:
+            raise KeyRefused(f"the key belongs to {account.address}, not to {self.address}")
+        return account
+
+    async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
+        from rackstream.chain.web3_provider import web3_on
+
+        account = self._account
+        request = await transaction_request(client, self.address, step, gas_limit)
+        signed = account.sign_transaction(request)
+        return bytes(await web3_on(client).eth.send_raw_transaction(signed.raw_transaction))
+
+    def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
+        signed = self._account.sign_typed_data(full_message=dict(typed_data))
+        return Signature(bytes(signed.signature))
+
+
+async def transaction_request(
+    client: ChainClient, sender: Address, step: Step, gas_limit: int
+) -> dict[str, Any]:
+    """A complete, unsigned EIP-1559 transaction with the field names of JSON-RPC."""
+    fees = await client.fees()
+    return {
+        "chainId": client.chain_id,
+        "nonce": await client.nonce_of(sender, "pending"),
+        "gas": gas_limit,
+        "maxFeePerGas": fees.max_fee,
+        "maxPriorityFeePerGas": fees.max_priority_fee,
+        "data": step.data,
+        **({} if step.to is None else {"to": step.to}),
+    }
+
+
+@dataclass
+class Sent:
+    """The steps that were mined, with their receipts. It is false if there are none."""
+
+    mined: list[tuple[Step, Receipt]] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return bool(self.mined)
+
+    @property
+    def receipt(self) -> Receipt:
+        """The receipt of the last step."""
+        return self.mined[-1][1]
+
+    @property
+    def logs(self) -> list[Log]:
+        return [log for _, receipt in self.mined for log in receipt.logs]
+
+    def events(self, contract: Contract, *names: str) -> list[DecodedEvent]:
+        """A contract's events in these transactions; with `names`, only those."""
+        found = contract.decode_logs(self.logs)
+        return [event for event in found if not names or event.name in names]
+
+
+class Observer:
+    """Follows the sending of a plan. A command shows each plan and asks; it may raise to stop."""
+
+    async def planned(self, plan: Plan) -> None:
+        """Called before the steps of a plan are sent, and for a plan without steps."""
+
+    def mined(self, step: Step, receipt: Receipt) -> None:
+        """Called after each step."""
+
+
+async def send_plan(
+    platform: Platform,
+    plan: Plan | Planner,
+    signer: Signer,
+    *,
+    deployer: Signer | None = None,
+    observer: Observer | None = None,
+) -> Sent:
+    """Simulate a plan, then send its steps. A planner is called again until no step is `later`.
+
+    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`, or
+    StepsFailed after all other steps of an independent plan.
+    """
+    observer = observer or Observer()
+    sent, failures = Sent(), []
+    while True:
+        current = plan if isinstance(plan, Plan) else await plan()
+        if any(step == done for step in current.steps for done, _ in sent.mined):
+            raise ChainError("a mined transaction is planned again; nothing more was sent")
+        if not current.is_independent:
+            await simulate(platform, current.steps, signer.address)
+        await observer.planned(current)
+        for step in current.steps:
+            try:
+                receipt = await _send_step(platform, step, signer, deployer or signer)
+            except ContractReverted as revert:
+                if not current.is_independent:
+                    raise
+                failures.append(f"{step.text} {explain(revert).sentence}")
+            else:
+                sent.mined.append((step, receipt))
+                observer.mined(step, receipt)
+        if failures:
+            raise StepsFailed(failures, sent)
+        if isinstance(plan, Plan) or not (current.later and current.steps):
+            return sent
+
+
+async def wait_until_idle(client: ChainClient, account: Address) -> None:
+    """Wait for the account's pending transactions. Planned without their effects, a payment that an
+    interrupted command sent would be made twice. Raises NotMined."""
+    pending = await client.nonce_of(account, "pending")
+    deadline = time.monotonic() + MINING_SECONDS
+    while (mined := await client.nonce_of(account)) < pending:
+        if time.monotonic() > deadline:
+            raise NotMined(
+                f"{account} has {counted(pending - mined, 'pending transaction')}. Wait until the"
+                " chain has mined them, or replace them",
+                value=mined,
+                limit=pending,
+            )
+        await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _send_step(platform: Platform, step: Step, signer: Signer, deployer: Signer) -> Receipt:
+    client = platform.client
+    if step.to is not None:
+        try:
+            return await signer.send(client, step)
+        except ContractReverted as revert:
+            raise await with_role(platform, revert, step.to, step.data) from None
+    if not step.is_recorded:
+        return await deployer.send(client, step)
+    await recording.note_progress(platform, deployer.address)
+    receipt = await deployer.send(client, step)
+    assert receipt.contract_address is not None
+    await recording.add_created(
+        platform, receipt.contract_address, receipt.block_number, to_hex(receipt.tx_hash), step.data
+    )
+    recording.finish(platform)
+    return receipt

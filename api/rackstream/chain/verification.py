@@ -1,0 +1,227 @@
+"""Compares a deployment record with the chain. Each contract is compared with its own release."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from rackstream.chain.abi import encode_arguments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_releases import ReleasedContract
+from rackstream.chain.deployments import Argument, ContractRecord, Deployment
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import DeploymentError, NodeRefused, Unavailable
+from rackstream.types import LOCAL_CHAIN_ID
+
+_AT_A_TIME: Final = 4
+"""Contracts that are checked at once. Public nodes limit requests."""
+
+
+@dataclass(frozen=True)
+class Finding:
+    """A difference from the record, in the code, source, arguments, transaction or release."""
+
+    key: str
+    what: str
+    found: str
+    expected: str
+
+    def __str__(self) -> str:
+        return f"{self.key}: {self.what} is {self.found}, expected {self.expected}"
+
+
+class RecordMismatch(DeploymentError):
+    """The record differs from the chain or the release; `findings` lists the differences."""
+
+    def __init__(self, source: Path | str, findings: list[Finding]) -> None:
+        if all(finding.what == "source" for finding in findings):
+            advice = (
+                "These contracts belong to no release, and their sources have changed since the"
+                " deployment. Check out the deployed sources, or start a new deployment in another"
+                " folder (--deployments)."
+            )
+        else:
+            advice = "No transaction was sent. Find out which is right before you continue."
+        lines = "\n".join(f"  - {finding}" for finding in findings)
+        super().__init__(f"{source} differs from the chain or the sources:\n{lines}\n{advice}")
+        self.findings = findings
+
+
+class OtherLocalChain(DeploymentError):
+    """The record belongs to another local chain, which may no longer exist."""
+
+    def __init__(self, source: Path | str, count: int) -> None:
+        super().__init__(
+            f"None of the {count} contracts in {source} is on this chain: the record belongs to"
+            " another local chain.\nIf that chain is running, connect to it. If it no longer"
+            " exists, delete its record: `rackstream platform deploy --discard-record`"
+        )
+
+
+class HistoryMissing(Unavailable):
+    """The node has neither an old transaction nor its block."""
+
+    code = "history-missing"
+
+    def __init__(self, host: str, block: int) -> None:
+        super().__init__(
+            f"the node at {host} lacks the history of block {block:,}, so the origin of a contract"
+            " cannot be checked. Use a node that keeps old blocks",
+            value=block,
+        )
+
+
+async def verify(platform: Platform, source: Path | str, *, sources: bool = True) -> None:
+    """Raise RecordMismatch if anything differs, OtherLocalChain if no contract is there.
+
+    `source` names the record in the message.
+    """
+    found = await findings(platform, sources=sources)
+    if found and await is_of_another_local_chain(platform):
+        raise OtherLocalChain(source, len(platform.deployment.released))
+    if found:
+        raise RecordMismatch(source, found)
+
+
+async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]:
+    """All differences from the record. Raises HistoryMissing.
+
+    Checks for each contract:
+
+    1. The code at its address has the recorded hash.
+    2. With `sources`: the creation code of its release has the recorded hash.
+    3. With `sources`: the input of the transaction that created it is this creation code,
+       followed by the recorded constructor arguments.
+    4. The addresses of other contracts in its constructor arguments are the recorded ones.
+
+    Previews are only compared with their recorded code, because no release has their sources.
+    That proves nothing about the code, so they are accepted on local chains only.
+    """
+    client, deployment = platform.client, platform.deployment
+    turns = asyncio.Semaphore(_AT_A_TIME)
+
+    async def check(key: str, record: ContractRecord) -> list[Finding]:
+        released = platform.releases.code_of(key)
+        async with turns:
+            found = await _code_findings(client, key, record)
+            if sources:
+                if released.source_hash != record.source_hash:
+                    found.append(Finding(key, "source", released.source_hash, record.source_hash))
+                found += await _creation_findings(client, key, record, released)
+        return found + _wiring_findings(deployment, key, record, released)
+
+    checks = (check(key, record) for key, record in deployment.released.items())
+    found = []
+    for result in await asyncio.gather(*checks, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
+        found += result
+    for key, record in deployment.previews.items():
+        found += await _code_findings(client, key, record)
+        if deployment.chain_id != LOCAL_CHAIN_ID:
+            found.append(Finding(key, "release", "none", "one on a chain that is not local"))
+    return found
+
+
+async def is_of_another_local_chain(platform: Platform) -> bool:
+    """Whether this is a local chain without any of the recorded contracts."""
+    records = platform.deployment.released.values()
+    if platform.chain_id != LOCAL_CHAIN_ID or not records:
+        return False
+    for record in records:
+        if await platform.client.code_at(record.address):
+            return False
+    return True
+
+
+async def past_transaction(
+    client: ChainClient, tx_hash: str, block: int
+) -> Mapping[str, Any] | None:
+    """A transaction that is said to be in `block`, as JSON-RPC returns it; None if it is not.
+
+    Nodes index only recent transactions (geth: those of 2,350,000 blocks) but keep their blocks.
+    Raises HistoryMissing if the node lacks the block too.
+    """
+    try:
+        if found := await client.request("eth_getTransactionByHash", [tx_hash]):
+            return dict(found)
+    except NodeRefused:
+        # geth refuses while it builds its index.
+        pass
+    try:
+        whole = await client.request("eth_getBlockByNumber", [hex(block), True])
+    except NodeRefused:
+        whole = None
+    if whole is None:
+        if block > (await client.block()).number:
+            return None
+        raise HistoryMissing(client.node.host, block)
+    return next((sent for sent in whole["transactions"] if sent["hash"] == tx_hash.lower()), None)
+
+
+def hash_of(code: bytes) -> str:
+    """A hash as records write it."""
+    return to_hex(keccak256(code))
+
+
+async def _code_findings(client: ChainClient, key: str, record: ContractRecord) -> list[Finding]:
+    code = await client.code_at(record.address)
+    if not code:
+        return [Finding(key, "code", "none", f"a contract at {record.address}")]
+    if hash_of(code) != record.code_hash:
+        return [Finding(key, "code", hash_of(code), record.code_hash)]
+    return []
+
+
+async def _creation_findings(
+    client: ChainClient, key: str, record: ContractRecord, released: ReleasedContract
+) -> list[Finding]:
+    transaction = await past_transaction(client, record.tx_hash, record.block)
+    if transaction is None:
+        return [Finding(key, "transaction", f"not in block {record.block}", record.tx_hash)]
+    arguments = encode_arguments(released.inputs, list(_values(record, released)))
+    sent = bytes.fromhex(transaction["input"].removeprefix("0x"))
+    creation = sent[: len(sent) - len(arguments)]
+    if sent[len(creation) :] != arguments:
+        expected = "the constructor arguments in its creating transaction"
+        return [Finding(key, "arguments", _shown(record), expected)]
+    if hash_of(creation) != record.source_hash:
+        found = f"one that created code {hash_of(creation)}"
+        return [Finding(key, "transaction", found, f"one that created {record.source_hash}")]
+    return []
+
+
+def _wiring_findings(
+    deployment: Deployment, key: str, record: ContractRecord, released: ReleasedContract
+) -> list[Finding]:
+    def address_of(name: str) -> str:
+        if name == "stablecoin":
+            return str(deployment.stablecoin)
+        other = deployment.contracts.get(name)
+        return str(other.address) if other else f"a recorded {name}"
+
+    built_on = {
+        name: address_of(source)
+        for name, source in zip(record.constructor_arguments, released.constructor, strict=False)
+        if source == "stablecoin" or source[0].isupper()
+    }
+    if built_on.items() <= record.constructor_arguments.items():
+        return []
+    expected = ", ".join(f"{name}={address}" for name, address in built_on.items())
+    return [Finding(key, "arguments", _shown(record), expected)]
+
+
+def _values(record: ContractRecord, released: ReleasedContract) -> Iterator[Argument]:
+    """The recorded arguments with the ABI's types: large integers are strings in the file."""
+    arguments = record.constructor_arguments.values()
+    for parameter, value in zip(released.inputs, arguments, strict=True):
+        yield int(value) if parameter["type"].startswith("uint") else value
+
+
+def _shown(record: ContractRecord) -> str:
+    return ", ".join(f"{name}={value}" for name, value in record.constructor_arguments.items())

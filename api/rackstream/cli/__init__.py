@@ -1,0 +1,1 @@
+"""The command `rackstream`: its nouns, the old spellings and the console."""

@@ -1,0 +1,64 @@
+"""Resolves accounts that users name in the console: addresses and signers."""
+
+from __future__ import annotations
+
+from ape import accounts
+from ape.api import AccountAPI
+
+from rackstream.deployment.network import connected_chain_id
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import InvalidInput
+from rackstream.kit.cli.ape_bridge import load_account
+from rackstream.operations.command_line import signer
+from rackstream.types import LOCAL_CHAIN_ID
+
+
+def address_of(who: object) -> str:
+    """The address for an address, alias or account. Raises InvalidInput with an example."""
+    if who is None:
+        raise InvalidInput(
+            "an account is required: an address or an alias, as in portfolio('0x…')", value=who
+        )
+    address = getattr(who, "address", None)
+    if address is not None:
+        return str(address)
+    if isinstance(who, str) and not who.startswith("0x"):
+        return str(load_account(who).address)
+    return str(parse_address(who, "who"))
+
+
+def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
+    """The account that sends a claim for `owner`."""
+    if isinstance(sender, AccountAPI):
+        return sender
+    if isinstance(sender, str):
+        return signer(sender)
+    if isinstance(who, AccountAPI):
+        return who
+    if owner in accounts:
+        return accounts[owner]
+    if connected_chain_id() != LOCAL_CHAIN_ID:
+        raise InvalidInput(
+            f"ape has no account {owner}: name another one that sends the transaction and pays the"
+            f" gas, as in claim('{owner}', sender='alias'). The income still goes to the holder or"
+            " its payee.",
+            value=owner,
+        )
+    return signer(None)
+
+
+def account_of(who: object) -> AccountAPI:
+    """The account that signs. Raises InvalidInput if it is not in ape."""
+    if isinstance(who, AccountAPI):
+        return who
+    if who is None:
+        raise InvalidInput(
+            "the signing account is required: its alias in ape, as in who='alias'", value=who
+        )
+    address = address_of(who)
+    if address not in accounts:
+        raise InvalidInput(
+            f"ape has no account {address}, so it cannot sign: `ape accounts import ALIAS` adds it",
+            value=address,
+        )
+    return accounts[address]

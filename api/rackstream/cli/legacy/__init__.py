@@ -1,0 +1,1 @@
+"""The old spellings: `rackstream run NAME` and `ape run NAME`. One module for each feature."""

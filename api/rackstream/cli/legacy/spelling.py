@@ -1,0 +1,146 @@
+"""Declares an old spelling in terms of the verbs that replace it.
+
+Old spellings connect through ape and ignore profiles: without `--network` they work on a temporary
+chain. They ask for confirmation only if they have `--yes`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from copy import copy
+from typing import TYPE_CHECKING, Any
+
+import click
+from ape.cli import ConnectedProviderCommand
+
+from rackstream.kit.cli.nouns import Action, Check, Needs, PlainCommand, Verb
+from rackstream.kit.cli.options import Function
+
+if TYPE_CHECKING:
+    from rackstream.chain.signer import Signer
+    from rackstream.kit.cli.run import Run
+
+
+class NetworkCommand(PlainCommand, ConnectedProviderCommand):
+    """A command with ape's `--network`; the default is a temporary local chain."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        from rackstream.chain.networks import require_http
+        from rackstream.kit.cli.failures import reported
+
+        with reported():
+            # Given a WebSocket, ape would choose a public node for HTTP by itself.
+            for option, value in zip(["", *args], args, strict=False):
+                if "://" in value and "--network" in (option, value.partition("=")[0]):
+                    scheme, _, rest = value.partition("://")
+                    require_http(f"{re.split('[:=]', scheme)[-1]}://{rest}")
+        return super().parse_args(ctx, args)
+
+    @staticmethod
+    def find_signer(alias: str) -> Signer:
+        """Options of the type `Wallet` resolve aliases with this."""
+        from rackstream.kit.cli import ape_bridge
+
+        return ape_bridge.find_signer(alias)
+
+
+def old(
+    name: str, *, signer: str | None = None, check: Check = "code"
+) -> Callable[[Action], click.Command]:
+    """Declare an old spelling with its own options. The function calls verbs with `Verb.call`."""
+
+    def declare(action: Action) -> click.Command:
+        parameters = list(reversed(getattr(action, "__click_params__", [])))
+        return _command(name, action, parameters, Needs(signer, check=check), action.__doc__)
+
+    return declare
+
+
+def same(
+    name: str, verb: Verb, *, asks: bool = False, flags: Mapping[str, str] | None = None
+) -> click.Command:
+    """An old spelling of one verb, with the same options. The verb's arguments become options:
+    `CLUSTER` is `--cluster`, and `flags` names others by their parameter.
+    """
+    spelled = {"cluster_id": "--cluster", **(flags or {})}
+    parameters = [
+        _as_option(part, spelled.get(str(part.name)))
+        if isinstance(part, click.Argument)
+        else copy(part)
+        for part in verb.own
+    ]
+    if asks:
+        parameters.append(click.Option(["--yes"], is_flag=True, help=_YES_HELP))
+    return _command(name, verb.action, parameters, verb.needs, verb.help)
+
+
+_YES_HELP = "Do not ask for confirmation."
+
+
+def yes_option(function: Function) -> Function:
+    """`--yes`, for an old spelling that asks. The function does not receive it."""
+    return click.option("--yes", is_flag=True, help=_YES_HELP)(function)
+
+
+def chosen_action(
+    actions: Mapping[str, tuple[Sequence[str], Sequence[str]]], options: Mapping[str, object]
+) -> str:
+    """The first of `actions` that was given as an option. Each lists the options that it requires
+    and those that it allows; any other is a usage error.
+    """
+    flags = {name: f"--{name.replace('_', '-')}" for name in options}
+    given = [name for name, value in options.items() if value is not None and value is not False]
+    action = next((name for name in actions if name in given), None)
+    if action is None:
+        raise click.UsageError(f"give one of {', '.join(flags[name] for name in actions)}")
+    required, allowed = actions[action]
+    if others := [flags[name] for name in given if name not in (action, *required, *allowed)]:
+        raise click.UsageError(f"{flags[action]} cannot be combined with {others[0]}")
+    if missing := [flags[name] for name in required if name not in given]:
+        raise click.UsageError(f"{flags[action]} requires {' and '.join(missing)}")
+    return action
+
+
+def _as_option(argument: click.Argument, flag: str | None) -> click.Option:
+    name = str(argument.name)
+    return click.Option(
+        [flag or f"--{name.replace('_', '-')}", name],
+        type=argument.type,
+        required=argument.required,
+        multiple=argument.nargs == -1,
+        default=argument.default,
+    )
+
+
+def _command(
+    name: str, action: Action, parameters: list[click.Parameter], needs: Needs, text: str | None
+) -> click.Command:
+    def callback(
+        deployments: str | None, account: str | None = None, yes: bool = True, **options: Any
+    ) -> None:
+        from rackstream.kit.cli.ape_bridge import ape_connection
+        from rackstream.kit.cli.failures import reported
+        from rackstream.kit.cli.run import Mode, start
+
+        async def act(run: Run) -> None:
+            await action(run, **options)
+
+        with reported() as report:
+            connection = ape_connection(deployments, account)
+            report.complete = connection.complete_hints
+            start(connection, Mode(yes=yes), needs, act)
+
+    shared = [
+        click.Option(
+            ["--deployments"],
+            metavar="FOLDER|URL",
+            envvar="RACKSTREAM_DEPLOYMENTS_DIR",
+            help="Folder of the deployment records, or the https URL of a published record"
+            " (default: deployments/).",
+        )
+    ]
+    if needs.signer is not None:
+        help_text = f"Signs: {needs.signer}. Default on a local chain: TEST::0."
+        shared.insert(0, click.Option(["--account"], metavar="ALIAS", help=help_text))
+    return NetworkCommand(name, params=[*parameters, *shared], callback=callback, help=text)

@@ -1,0 +1,183 @@
+"""The command `rackstream`. It imports a noun or service only when that is called."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from difflib import get_close_matches
+from importlib import import_module
+from importlib.util import find_spec
+from typing import Final, NamedTuple
+
+import click
+from click.shell_completion import CompletionItem
+
+from rackstream.cli.spellings import OLD_SPELLINGS
+from rackstream.kit.cli.nouns import SETTINGS, Group
+from rackstream.version import VERSION
+
+
+class _Entry(NamedTuple):
+    """`target` is `module:name` of a click command, or of a `main` that reads `sys.argv`. `extra`
+    is what `pip install rackstream[…]` needs for it."""
+
+    target: str
+    extra: str | None = None
+
+
+def _nouns(feature: str, *names: str) -> dict[str, _Entry]:
+    module = f"features.{feature}.commands"
+    return {name: _Entry(f"{module}:{name.replace('-', '_')}") for name in names}
+
+
+def _services(extra: str | None, *names: str) -> dict[str, _Entry]:
+    return {name: _Entry(f"{name}.__main__:main", extra) for name in names}
+
+
+COMMANDS: Final = {
+    **_nouns("platform", "platform", "dev"),
+    **_nouns("clusters", "cluster"),
+    "portfolio": _Entry("cli.portfolio:portfolio"),
+    **_nouns("shares", "share", "investor", "pledge", "legal-order"),
+    **_nouns("income", "income"),
+    **_nouns("reporters", "reporter", "dispute"),
+    **_nouns("payments", "payment", "model"),
+    **_nouns("offerings", "offering"),
+    **_nouns("loans", "loan", "consent"),
+    **_nouns("trades", "trade"),
+    **_nouns("leases", "lease"),
+    **_nouns("share_loans", "share-loan"),
+    **_nouns("power", "power"),
+    **_services(None, "client", "agent", "access", "statement", "audit"),
+    **_services("mcp", "mcp"),
+    **_services("server", "oracle", "gateway", "keeper", "web", "ngram"),
+    "account": _Entry("cli.account:account"),
+    "profile": _Entry("cli.profile:profile"),
+    "completion": _Entry("cli.completion:completion"),
+    "demo": _Entry("demo.command:cli", "demo"),
+    "scenario": _Entry("scenario.command:cli", "demo"),
+    "up": _Entry("localnet.command:cli", "demo"),
+    "console": _Entry("cli.console.shell:cli", "operations"),
+    "run": _Entry("cli.legacy.run:cli", "operations"),
+}
+
+HELP: Final[Mapping[str, Mapping[str, str]]] = {
+    "Start": {
+        "demo, up": "see a day of a cluster; keep a local system running",
+        "profile, account": "choose a chain; create or import a key",
+    },
+    "Invest": {
+        "cluster": "list clusters; see their hardware, uptime and income",
+        "offering, trade": "buy new shares; buy and sell existing ones",
+        "income, portfolio": "claim what your shares earned; see what you hold",
+        "loan, share-loan": "lend to a cluster; borrow or lend against shares",
+        "pledge": "pledge shares and assign their income",
+        "statement, audit": "your income in a year; recompute every dollar",
+    },
+    "Issue and operate": {
+        "share, investor": "issue shares and limit them; admit investors",
+        "consent, legal-order": "agree to changes; transfer shares by legal order",
+        "lease, power": "lease GPUs; settle electricity",
+        "reporter, dispute": "register reporters; dispute their figures",
+        "platform": "deploy, verify and pause the contracts",
+    },
+    "Inference": {
+        "client, mcp": "ask a model and pay; let an AI assistant do so",
+        "payment, model": "balances and traces of payments; models and prices",
+    },
+    "Services": {
+        "agent, access": "sample a node's GPUs; open it to lessees",
+        "oracle, gateway": "run a reporter; sell inference",
+        "keeper, web": "do what is due on chain; serve pages and the REST API",
+    },
+    "Develop": {
+        "console, scenario": "a Python console; years of a cluster in a minute",
+        "dev, ngram": "test dollars and ABIs; a small language model",
+        "completion, run": "shell completion; the old spellings",
+    },
+}
+
+_PACKAGES: Final[Mapping[str | None, Sequence[str]]] = {
+    "mcp": ("mcp",),
+    "server": ("fastapi",),
+    "operations": ("ape",),
+    "demo": ("ape", "fastapi", "matplotlib"),
+}
+"""By extra, packages that show whether it is installed."""
+
+
+class _Program(click.Command):
+    """A service, which parses its arguments itself."""
+
+    def __init__(self, name: str, run: Callable[[], int | str | None]) -> None:
+        super().__init__(name)
+        self._run = run
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.args = args
+        return args
+
+    def invoke(self, ctx: click.Context) -> None:
+        sys.argv = [ctx.command_path, *ctx.args]
+        sys.exit(self._run())
+
+
+class _Root(Group):
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted(COMMANDS)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        entry = COMMANDS.get(cmd_name)
+        if entry is None:
+            return None
+        missing = [name for name in _PACKAGES.get(entry.extra, ()) if find_spec(name) is None]
+        if missing:
+            message = f"rackstream {cmd_name} needs the package {missing[0]}"
+            return _Program(cmd_name, lambda: _refuse(f"{message}: {_remedy(missing[0], entry)}"))
+        module, _, name = f"rackstream.{entry.target}".partition(":")
+        if name == "main":
+            return _Program(cmd_name, lambda: import_module(module).main())
+        command: click.Command = getattr(import_module(module), name)
+        return command
+
+    def suggestions(self, ctx: click.Context, name: str) -> list[str]:
+        if old := OLD_SPELLINGS.get(name.replace("-", "_")):
+            return [f"{ctx.command_path} {old.now}"]
+        similar = get_close_matches(name, OLD_SPELLINGS, n=1)
+        return super().suggestions(ctx, name) or [
+            f"{ctx.command_path} {OLD_SPELLINGS[other].now}" for other in similar
+        ]
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        width = max(len(names) for rows in HELP.values() for names in rows)
+        formatter.write("\n")
+        for role, rows in HELP.items():
+            formatter.write(f"{role}:\n")
+            formatter.write("".join(f"  {names:{width}}  {rows[names]}\n" for names in rows))
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        self.format_commands(ctx, formatter)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        # click's own completion would import every command.
+        return [CompletionItem(name) for name in sorted(COMMANDS) if name.startswith(incomplete)]
+
+
+@click.group("rackstream", cls=_Root, context_settings=SETTINGS, options_metavar="")
+@click.version_option(VERSION, "-V", "--version", message="rackstream %(version)s")
+def rackstream() -> None:
+    """Shares of GPU clusters, paid by the second. Each command has --help."""
+    from rackstream.proxies import exempt_loopback
+
+    exempt_loopback()
+
+
+def _refuse(message: str) -> int:
+    print(message, file=sys.stderr)
+    return 2
+
+
+def _remedy(package: str, entry: _Entry) -> str:
+    if package == "ape" and sys.version_info >= (3, 13):
+        return "pip installs it on Python 3.11 and 3.12 only; a checkout has it on 3.13 too"
+    return f"pip install 'rackstream[{entry.extra}]'"

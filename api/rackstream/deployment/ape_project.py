@@ -1,0 +1,30 @@
+"""Default settings for ape in folders without an `ape-config.yaml`, the same as in a checkout."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from rackstream.deployment.anvil_binary import find_anvil
+
+DEFAULTS: Final[dict[str, Any]] = {
+    "ethereum": {"default_network": "local", "local": {"default_provider": "foundry"}},
+    "foundry": {"host": "auto", "evm_version": "cancun"},
+    "test": {"number_of_accounts": 20},
+    # For `--network ethereum:local:URL`, an anvil that is already running.
+    "node": {"ethereum": {"local": {"chain_id": 31337}}},
+}
+
+
+def configure() -> None:
+    """Apply the defaults to the project in the working folder; what its own file sets takes
+    precedence. An anvil that `rackstream demo` installed is found as well.
+    """
+    from ape import project
+    from ape.api.projects import ApeProject
+    from ape.managers.config import merge_configs
+    from ape.utils import load_config
+
+    file = ApeProject(path=project.path).config_file
+    own = load_config(file) if file.is_file() else {}
+    find_anvil()
+    project.reconfigure(**merge_configs(DEFAULTS, own))

@@ -1,0 +1,123 @@
+"""Contract releases for deployments: the compiled contracts, their constructors and roles.
+
+New deployments use `current()`. Contracts that are already deployed are called with the ABI of
+their own release.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from typing import Any, Final
+
+from rackstream.chain import contract_releases, roles
+from rackstream.chain.contract_releases import UNRELEASED, Release, ReleasedContract
+from rackstream.chain.deployments import OFFERING, SHARE
+from rackstream.deployment import contract_build
+
+CONSTRUCTORS: Final[Mapping[str, tuple[str, ...]]] = {
+    "Authority": ("deployer",),
+    "TestUsd": (),
+    "IdentityRegistry": ("Authority",),
+    "ClusterRegistry": ("Authority",),
+    "MetricsOracle": ("Authority", "ClusterRegistry"),
+    "Waterfall": ("Authority", "ClusterRegistry", "MetricsOracle", "stablecoin"),
+    "CapitalProceeds": ("ClusterRegistry", "Waterfall", "stablecoin"),
+    "HolderDesk": ("ClusterRegistry",),
+    "Enforcement": ("Authority", "ClusterRegistry", "IdentityRegistry"),
+    "ShareExtension": (
+        "Authority",
+        "ClusterRegistry",
+        "IdentityRegistry",
+        "Waterfall",
+        "stablecoin",
+        "Enforcement",
+        "HolderDesk",
+        "CapitalProceeds",
+    ),
+    "ReporterRegistry": ("treasury", "Authority", "MetricsOracle", "stablecoin"),
+    "Disputes": (
+        "treasury",
+        "Authority",
+        "ClusterRegistry",
+        "MetricsOracle",
+        "ReporterRegistry",
+        "stablecoin",
+    ),
+    "ModelRegistry": (),
+    "InferencePayments": (
+        "treasury",
+        "Authority",
+        "ClusterRegistry",
+        "Waterfall",
+        "ModelRegistry",
+        "stablecoin",
+    ),
+    "X402Settler": ("InferencePayments", "stablecoin"),
+    "RelatedParties": ("Authority", "ClusterRegistry"),
+    SHARE: ("name", "symbol", "clusterId", "ShareExtension"),
+    OFFERING: ("Authority", "ClusterRegistry", "IdentityRegistry", "Waterfall", "stablecoin"),
+    "Vehicle": ("system", "sponsor"),
+    "Facility": ("name", "symbol", "vehicle", "clusterId", "principal", "rate", "system"),
+    "ShareMarket": ("ClusterRegistry", "stablecoin"),
+    "Leases": ("Authority", "ClusterRegistry", "MetricsOracle", "Waterfall", "stablecoin"),
+    "ShareLoans": (
+        "ClusterRegistry",
+        "IdentityRegistry",
+        "MetricsOracle",
+        "Waterfall",
+        "CapitalProceeds",
+        "stablecoin",
+    ),
+}
+"""Contracts in the order of deployment, with the sources of their constructor arguments. The format
+is described in `rackstream.chain.contract_releases`."""
+
+
+def compiled() -> Release:
+    """The contracts of the current sources. The compiler runs only if no release file has them."""
+    return _release_of(contract_build.contracts())
+
+
+def recompiled() -> Release:
+    """The contracts of the current sources, always from the compiler. Only in a checkout."""
+    return _release_of(contract_build.compile_contracts())
+
+
+def is_fresh() -> bool:
+    """Whether the compiler gives the newest release file. Only in a checkout."""
+    path = contract_releases.path_of(contract_releases.newest_name())
+    return path.read_text() == contract_releases.render(recompiled())
+
+
+@cache
+def current() -> Release:
+    """The release for new deployments: the newest finished one, or the compiled contracts in a
+    checkout where they differ from it."""
+    if not contract_build.is_checkout():
+        return contract_releases.load(contract_releases.newest_name())
+    newest, here = contract_releases.load(contract_releases.finished()[-1]), compiled()
+    return newest if newest.contracts == here.contracts else here
+
+
+def container(name: str, release: Release) -> Any:
+    """Ape's ContractContainer of a contract in this release."""
+    if release is current():
+        return contract_build.contracts()[name]
+    return contract_build.containers(release)[name]
+
+
+def _release_of(containers: Any) -> Release:
+    contracts = {name: _released(name, containers[name].contract_type) for name in CONSTRUCTORS}
+    return Release(UNRELEASED, contracts)
+
+
+def _released(name: str, contract_type: Any) -> ReleasedContract:
+    code = str(contract_type.deployment_bytecode.bytecode)
+    return ReleasedContract(
+        CONSTRUCTORS[name],
+        roles.RESTRICTED.get(name, {}),
+        roles.HELD.get(name),
+        bytes.fromhex(code.removeprefix("0x")),
+        contract_type.model_dump(mode="json", include={"abi"})["abi"],
+    )

@@ -1,0 +1,138 @@
+"""The chain that ape is connected to, and ape's accounts, for code that does not know ape."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, TypeVar
+
+from ape import chain, networks
+from ape.api import AccountAPI
+from ape.contracts import ContractInstance
+from ape.exceptions import ContractLogicError
+from ape_test.accounts import TestAccount
+from eth_account.messages import encode_typed_data
+
+from rackstream.chain.abi import decode_revert
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import ContractRecord
+from rackstream.chain.networks import require_http
+from rackstream.chain.plan import Step
+from rackstream.chain.signer import KeySigner, Signer, transaction_request
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import ContractReverted, KeyRefused, WrongChain
+from rackstream.types import Address, Signature
+
+Result = TypeVar("Result")
+
+
+def connected_chain_id() -> int:
+    """The chain id reported by the node that ape is connected to.
+
+    For a local network ape uses the configured id without asking the node. Some checks are relaxed
+    on local chains, so this id must be certain. Raises WrongChain if node and configuration differ.
+    """
+    actual = int(chain.provider.make_request("eth_chainId", []), 16)
+    configured = int(chain.chain_id)
+    if actual != configured:
+        raise WrongChain(actual, configured)
+    return actual
+
+
+def node_url() -> str:
+    """The URL of ape's node. Raises ConfigurationError if ape was given a WebSocket: it would then
+    choose a public node for HTTP by itself."""
+    provider = chain.provider
+    return require_http(str(getattr(provider, "_configured_rpc", None) or provider.http_uri))
+
+
+def query_chain(
+    chain_id: int,
+    query: Callable[[ChainClient], Awaitable[Result]],
+    *,
+    origin: ContractRecord | None = None,
+) -> Result:
+    """Run an asynchronous query with the services' client, on the node that ape is connected to.
+
+    Queries of past events need the deployment's `origin`, so that a node that has deleted them is
+    not believed.
+    """
+
+    async def run() -> Result:
+        client = ChainClient(node_url(), chain_id=chain_id, origin=origin)
+        try:
+            return await query(client)
+        finally:
+            await client.close()
+
+    return asyncio.run(run())
+
+
+def simulate(
+    contract: ContractInstance, function: str, arguments: Sequence[object], sender: str
+) -> bytes:
+    """What a transaction would return now. Sends nothing. Raises ContractReverted."""
+    data = bytes(getattr(contract, function).encode_input(*arguments))
+    return query_chain(
+        connected_chain_id(),
+        lambda client: client.call(
+            Address(str(contract.address)), data, sender=Address(sender), block="pending"
+        ),
+    )
+
+
+def newest_time() -> int:
+    """The time of the newest block, in Unix seconds."""
+    return int(chain.blocks.head.timestamp)
+
+
+def signer_of(account: AccountAPI) -> Signer:
+    """An account of ape as a signer."""
+    if isinstance(account, TestAccount):
+        key = bytes.fromhex(str(account.private_key).removeprefix("0x"))
+        return KeySigner(Address(account.address), lambda: key)
+    return _ApeSigner(account)
+
+
+def revert_in(error: ContractLogicError) -> ContractReverted:
+    """ape's error of a contract as the project's own."""
+    inputs = getattr(error, "inputs", None)
+    if inputs is not None:
+        shown = {name: to_hex(v) if isinstance(v, bytes) else v for name, v in inputs.items()}
+        return ContractReverted(type(error).__name__, shown)
+    if str(error).startswith("0x"):
+        # ape decodes only errors of the called contract, not those of contracts that it called.
+        return decode_revert(bytes.fromhex(str(error)[2:]))
+    return ContractReverted("Error", {"reason": str(error)})
+
+
+class _ApeSigner(Signer):
+    """Lets ape sign: with its keystore, or with a plugin such as one for hardware wallets."""
+
+    def __init__(self, account: AccountAPI) -> None:
+        super().__init__(Address(account.address))
+        self._account = account
+
+    async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
+        if networks.active_provider is not None:
+            # Some plugins do more than sign when they send.
+            call = networks.ecosystem.create_transaction(
+                sender=self.address, receiver=step.to, data=step.data, gas_limit=gas_limit
+            )
+            try:
+                return bytes.fromhex(self._account.call(call).txn_hash.removeprefix("0x"))
+            except ContractLogicError as error:
+                raise revert_in(error) from error
+        request = await transaction_request(client, self.address, step, gas_limit)
+        unsigned = networks.ethereum.create_transaction(**request, type=2, sender=self.address)
+        signed = self._account.sign_transaction(unsigned)
+        if signed is None:
+            raise KeyRefused(f"{self.address} did not sign the transaction")
+        return await client.send_raw(signed.serialize_transaction())
+
+    def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
+        signature = self._account.sign_message(encode_typed_data(full_message=dict(typed_data)))
+        if signature is None:
+            raise KeyRefused(f"{self.address} did not sign the {typed_data['primaryType']}")
+        parts = signature.r.rjust(32, b"\0"), signature.s.rjust(32, b"\0"), bytes([signature.v])
+        return Signature(b"".join(parts))

@@ -1,0 +1,89 @@
+"""`rackstream platform` and `rackstream dev`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import SixDecimals, Wallet
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+platform = Noun("platform", "Deploy, verify and pause the contracts.")
+dev = Noun("dev", "Tools for test networks and for work on the contracts.")
+
+
+@platform.sends("pause", signer="the guardian")
+@click.option(
+    "--hours", type=click.IntRange(1, 168), required=True, help="How long to pause: at most 168."
+)
+async def pause(run: Run, hours: int) -> None:
+    """Pause incoming money for up to seven days. Claims and withdrawals go on."""
+    from rackstream.features.platform import plans
+
+    await run.send(await plans.pause(run.platform, run.address, hours * 3_600))
+    await say_pauses(run)
+
+
+@platform.sends("resume", signer="the guardian")
+async def resume(run: Run) -> None:
+    """End a pause early."""
+    from rackstream.features.platform import plans
+
+    await run.send(await plans.resume(run.platform, run.address))
+    await say_pauses(run)
+
+
+async def say_pauses(run: Run) -> None:
+    from rackstream.features.platform.reader import read_pauses
+    from rackstream.formatting import utc
+
+    entrances = await read_pauses(run.platform)
+    for entrance in entrances:
+        until = entrance.paused_until
+        run.say(
+            f"{entrance.name}: {f'paused until {utc(until)}' if until else 'open'}",
+            pauses=entrances,
+        )
+
+
+@dev.sends("mint", signer="the deployer, who owns the test token")
+@click.option("--to", "wallet", type=Wallet(), required=True, help="Wallet that receives them.")
+@click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="The amount.")
+async def mint(run: Run, wallet: Address, usd6: int) -> None:
+    """Give a wallet test dollars, where they are the stablecoin."""
+    from rackstream.features.platform import plans
+    from rackstream.formatting import price
+
+    await run.send(await plans.mint(run.platform, run.address, wallet, usd6))
+    run.say(f"{price(usd6)} minted to {wallet}", amountUsd6=usd6)
+
+
+@dev.command("export-abis")
+@click.option("--check", is_flag=True, help="Only check; exit status 1 if the file is out of date.")
+@click.option("--release", metavar="NAME", help="Start a new release with this name, as 1.2.0.")
+def export_abis(check: bool, release: str | None) -> None:
+    """Compile the contracts and write them to the file of the release in development.
+
+    Services and installed packages read these files instead of compiling. The files of finished
+    releases never change.
+    """
+    from rackstream.chain import contract_releases
+    from rackstream.deployment import contract_build
+    from rackstream.deployment.artifacts import is_fresh, recompiled
+
+    newest = contract_releases.path_of(contract_releases.newest_name())
+    if release is None and is_fresh():
+        click.echo(f"{newest} is up to date")
+    elif check:
+        raise click.ClickException(
+            f"{newest} differs from the compiled contracts: `rackstream dev export-abis` updates it"
+        )
+    else:
+        click.echo(f"wrote {contract_releases.save(recompiled(), release)}")
+    if not check:
+        contract_build.SOURCES_DIGEST.write_text(f"{contract_build.sources_digest()}\n")

@@ -1,0 +1,54 @@
+"""Pausing incoming money, and minting test dollars."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
+from rackstream.errors import DeploymentError
+from rackstream.features.platform.reader import read_pauses
+from rackstream.formatting import duration, price
+from rackstream.types import Address
+
+_PAUSE_TERMS: Final = (
+    "No cluster gets income, and no customer can deposit or pay. Claims and withdrawals go on.",
+    "The next pause is possible seven days after this one.",
+)
+
+
+async def pause(platform: Platform, guardian: Address, seconds: int) -> Plan:
+    """Stop income and deposits. Contracts that are paused stay so until their time. If one contract
+    refuses, the other one is still paused."""
+    steps = [
+        platform.contract(entrance.contract).step(
+            "pauseInflow", seconds, text=f"Pause {entrance.name} for {duration(seconds)}."
+        )
+        for entrance in await read_pauses(platform)
+        if entrance.paused_until is None
+    ]
+    return Plan(steps, _PAUSE_TERMS, is_independent=True)
+
+
+async def resume(platform: Platform, guardian: Address) -> Plan:
+    """Let money in again, before the pause is over."""
+    return Plan(
+        [
+            platform.contract(entrance.contract).step(
+                "resumeInflow", text=f"Resume {entrance.name}."
+            )
+            for entrance in await read_pauses(platform)
+            if entrance.paused_until is not None
+        ]
+    )
+
+
+async def mint(platform: Platform, minter: Address, wallet: Address, usd6: int) -> Plan:
+    """Give a wallet test dollars. Raises DeploymentError if the stablecoin is a real one."""
+    if not platform.deployment.is_test_money:
+        raise DeploymentError(
+            f"the stablecoin of chain {platform.chain_id} is {platform.deployment.stablecoin}, not"
+            " the test token TestUsd, so nothing can be minted"
+        )
+    text = f"Mint {price(usd6)} in test dollars to {wallet}."
+    return Plan.of(platform.contract("TestUsd").step("mint", wallet, usd6, text=text))

@@ -1,0 +1,56 @@
+"""The platform's pauses, and who holds which role."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.platform import Platform
+from rackstream.types import Address
+
+_ENTRANCES: Final = {
+    "Waterfall": "income of clusters",
+    "InferencePayments": "customers' deposits and payments for inference",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Entrance:
+    """A contract through which money comes in. `paused_until` is None while it is open."""
+
+    contract: str
+    name: str
+    paused_until: int | None
+
+
+async def read_pauses(platform: Platform) -> list[Entrance]:
+    now = await platform.now()
+    entrances = []
+    for contract, name in _ENTRANCES.items():
+        until = await platform.contract(contract).read("inflowPausedUntil")
+        entrances.append(Entrance(contract, name, until if until > now else None))
+    return entrances
+
+
+async def holders_by_role(platform: Platform, role: int | None = None) -> dict[int, list[Address]]:
+    """The current holders of each role, or of one, the newest first.
+
+    Candidates come from events, and are checked on chain.
+    """
+    authority = platform.authority
+    grants = {
+        (event.fields["roleId"], event.fields["account"]): None
+        async for event in authority.newest_first(
+            ["RoleGranted"], from_block=platform.block_of("Authority"), first_indexed=role
+        )
+    }
+    holders: dict[int, list[Address]] = {}
+    for granted, account in grants:
+        if await authority.has_role(granted, account):
+            holders.setdefault(granted, []).append(account)
+    return dict(sorted(holders.items()))
+
+
+async def members_of(platform: Platform, role: int) -> list[Address]:
+    """The current holders of one role, the newest first."""
+    return (await holders_by_role(platform, role)).get(role, [])

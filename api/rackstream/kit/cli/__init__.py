@@ -1,0 +1,1 @@
+"""Building blocks of commands: options, the connection, confirmation and output."""

@@ -1,0 +1,101 @@
+"""Accounts by alias: test accounts, encrypted keystore files, and accounts of ape's plugins.
+
+Keystore files lie in ape's folder, so `ape accounts` and `rackstream account` see the same ones.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+import click
+
+from rackstream.chain.signer import KeySigner, Signer
+from rackstream.domain.signing.codec import to_address
+from rackstream.errors import KeyRefused, NotFound
+from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.types import Address
+
+_TEST_ALIAS: Final = re.compile(r"TEST::(\d{1,2})")
+_TEST_MNEMONIC: Final = "test test test test test test test test test test test junk"
+
+
+class UnknownAccount(NotFound):
+    code = "unknown-account"
+
+    def __init__(self, alias: str) -> None:
+        # A private key that was pasted by mistake must not reach the terminal's log.
+        is_hex = re.fullmatch(r"(0x)?[0-9a-fA-F]{40,}", alias)
+        super().__init__(
+            "an account that signs is named by its alias, not by an address or key. For an address"
+            " without its key, use --from"
+            if is_hex
+            else f"account {alias!r} not found: `rackstream account list` shows all accounts"
+        )
+
+
+def folder() -> Path:
+    return Path(os.environ.get("APE_DATA_FOLDER") or Path.home() / ".ape") / "accounts"
+
+
+def keystores() -> dict[str, Path]:
+    """The keystore files by alias."""
+    return {path.stem: path for path in sorted(folder().glob("*.json"))}
+
+
+def address_in(keystore: Path) -> Address:
+    """The address that a keystore file states. Raises KeyRefused."""
+    try:
+        address = bytes.fromhex(json.loads(keystore.read_bytes())["address"].removeprefix("0x"))
+    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+        address = b""
+    if len(address) != 20:
+        raise KeyRefused(f"{keystore} is not a keystore file with an address")
+    return to_address(address)
+
+
+def passphrase_variable(alias: str) -> str:
+    """The environment variable with an account's passphrase, for unattended use."""
+    return f"APE_ACCOUNTS_{alias}_PASSPHRASE"
+
+
+def find_signer(alias: str) -> Signer:
+    """The account with this alias. It is unlocked when it first signs. Raises UnknownAccount."""
+    if (test := _TEST_ALIAS.fullmatch(alias)) and int(test[1]) < len(WELL_KNOWN_ACCOUNTS):
+        number = int(test[1])
+        return KeySigner(Address(WELL_KNOWN_ACCOUNTS[number]), lambda: _test_key(number))
+    if (keystore := keystores().get(alias)) is not None:
+        return KeySigner(address_in(keystore), lambda: _unlock(alias, keystore))
+    if test or find_spec("ape") is None:
+        raise UnknownAccount(alias)
+    from rackstream.kit.cli import ape_bridge
+
+    return ape_bridge.find_signer(alias)
+
+
+def decrypt(keystore: Path, passphrase: str) -> bytes:
+    """The private key in a keystore file. Raises KeyRefused."""
+    from eth_account import Account
+
+    try:
+        return bytes(Account.decrypt(keystore.read_text(encoding="utf-8-sig"), passphrase))
+    except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
+        reason = "the passphrase is wrong" if "MAC" in str(error) else "it is not a keystore file"
+        raise KeyRefused(f"{keystore} cannot be opened: {reason}") from None
+
+
+def _unlock(alias: str, keystore: Path) -> bytes:
+    passphrase = os.environ.get(passphrase_variable(alias))
+    if passphrase is None:
+        passphrase = click.prompt(f"Passphrase of {alias}", hide_input=True, err=True)
+    return decrypt(keystore, passphrase)
+
+
+def _test_key(number: int) -> bytes:
+    from eth_account.hdaccount import key_from_seed, seed_from_mnemonic
+
+    return key_from_seed(seed_from_mnemonic(_TEST_MNEMONIC, ""), f"m/44'/60'/0'/0/{number}")

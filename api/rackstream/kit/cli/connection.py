@@ -1,0 +1,202 @@
+"""Chooses the node, deployment record and account of a command: option, environment, profile."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from rackstream.chain import contract_releases, deployments, verification
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_releases import Release
+from rackstream.chain.deployments import DIRECTORY, Deployment
+from rackstream.chain.networks import require_http
+from rackstream.chain.platform import Platform
+from rackstream.chain.signer import Signer
+from rackstream.errors import ConfigurationError, DeploymentMissing, WrongChain
+from rackstream.kit.cli import accounts, profiles
+from rackstream.kit.cli.nouns import Check
+from rackstream.types import LOCAL_CHAIN_ID
+
+_HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
+
+_WITHOUT_CONNECTION: Final = frozenset(
+    {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
+)
+"""Commands that hints name, and that have no options for the connection."""
+
+
+@dataclass(frozen=True)
+class Connection:
+    """Where a command works. `chain_id` is the expected one, if any is known."""
+
+    urls: Sequence[str] = field(repr=False)
+    chain_id: int | None
+    deployments: str
+    account: str | Signer | None = None
+
+    options: Sequence[str] = ()
+    """The options that make another command use the same connection."""
+
+    find_signer: Callable[[str], Signer] = accounts.find_signer
+    current: Callable[[], Release] = contract_releases.newest
+
+    @staticmethod
+    def options_for(
+        rpc_url: str | None, deployments: str | None, profile: str | None = None
+    ) -> list[str]:
+        """The value of `options`. A URL that may contain an access key becomes a placeholder."""
+        given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
+        return [word for flag, value in given.items() if value for word in (flag, _public(value))]
+
+    def complete_hints(self, text: str) -> str:
+        """Add `options` to each command in backticks, so that it can be pasted as it is."""
+
+        def completed(hint: re.Match[str]) -> str:
+            if hint[2] in _WITHOUT_CONNECTION:
+                return hint[0]
+            return f"`{hint[1]} {shlex.join(self.options)}`"
+
+        return _HINT.sub(completed, text) if self.options else text
+
+
+def choose_connection(
+    *,
+    profile: str | None,
+    rpc_url: str | None,
+    network: str | None,
+    deployments: str | None,
+    account: str | None,
+) -> Connection:
+    """The connection for these options. Raises ConfigurationError if there is none.
+
+    A node from an option or the environment replaces the profile in use as a whole, since that
+    profile's record and account may belong to another chain. A named profile outranks the
+    environment.
+    """
+    if rpc_url is not None and network is not None:
+        raise ConfigurationError("--rpc-url and --network exclude each other")
+    if network is not None:
+        rpc_url = _url_of_network(network)
+    options = Connection.options_for(rpc_url, deployments, profile)
+    if profile is None:
+        deployments = deployments or os.environ.get("RACKSTREAM_DEPLOYMENTS_DIR")
+        if node := rpc_url or os.environ.get("RACKSTREAM_RPC_URL"):
+            folder = deployments or str(DIRECTORY)
+            return Connection(node_urls(node), _chain_id_variable(), folder, account, options)
+    stored = profiles.load()
+    name = profile or stored.current
+    if name is None:
+        raise ConfigurationError(
+            "no chain is chosen. `rackstream up` starts a local one and writes its profile. For"
+            " another chain: `rackstream profile add NAME --rpc-url URL --deployments FOLDER`"
+        )
+    chosen = stored.named(name)
+    return Connection(
+        node_urls(rpc_url or chosen.rpc_url),
+        chosen.chain_id,
+        deployments or chosen.deployments,
+        account or chosen.account,
+        options,
+    )
+
+
+def node_urls(text: str) -> list[str]:
+    """The URLs in a list with commas. Raises ConfigurationError unless all are http or https."""
+    return [require_http(part.strip()) for part in text.strip(", ").split(",")]
+
+
+async def chain_id_of(urls: Sequence[str]) -> int:
+    """The chain that the first working node serves. Raises ChainUnavailable."""
+    client = ChainClient(*urls, chain_id=LOCAL_CHAIN_ID)
+    try:
+        await client.connect()
+    except WrongChain as other:
+        return int(str(other.value))
+    finally:
+        await client.close()
+    return LOCAL_CHAIN_ID
+
+
+async def open_platform(
+    connection: Connection, check: Check, warn: Callable[[str], None]
+) -> Platform:
+    """The deployment on the connection's chain. The caller closes its client.
+
+    Raises WrongChain, DeploymentMissing, or RecordMismatch if record and chain differ.
+    """
+    chain_id = connection.chain_id or await chain_id_of(connection.urls)
+    folder = await _folder(connection, chain_id, warn)
+    path = deployments.path_of(folder, chain_id)
+    deployment = deployments.load(folder, chain_id) if path.exists() else Deployment(chain_id)
+    client = ChainClient(*connection.urls, chain_id=chain_id, origin=deployment.origin)
+    is_own = "://" not in connection.deployments
+    platform = Platform(client, deployment, folder if is_own else None, connection.current)
+    try:
+        await client.connect()
+        if check != "none":
+            require_deployed(platform, path)
+            await verification.verify(platform, path, sources=check == "sources")
+            if deployment.money_note is not None:
+                warn(deployment.money_note)
+    except BaseException:
+        await client.close()
+        raise
+    return platform
+
+
+def require_deployed(platform: Platform, path: Path) -> None:
+    """Raise DeploymentMissing unless the record at `path` has a complete deployment."""
+    if not platform.deployment.contracts:
+        raise DeploymentMissing(
+            platform.chain_id,
+            f"no record {path}",
+            "Name the record's folder or URL with --deployments, or deploy the contracts:"
+            " `rackstream platform deploy`",
+        )
+    platform.releases.require_complete()
+
+
+async def _folder(connection: Connection, chain_id: int, warn: Callable[[str], None]) -> Path:
+    """The folder of the record; for a URL, that of its verified copy."""
+    if "://" not in connection.deployments:
+        return Path(os.path.expanduser(connection.deployments))  # noqa: PTH111, ASYNC240
+    from rackstream.chain.published import verified_folder
+
+    client = ChainClient(*connection.urls, chain_id=chain_id)
+    try:
+        return await verified_folder(client, connection.deployments, warn)
+    finally:
+        await client.close()
+
+
+def _chain_id_variable() -> int | None:
+    text = os.environ.get("RACKSTREAM_CHAIN_ID", "").strip()
+    if text and not text.isdecimal():
+        raise ConfigurationError(f"RACKSTREAM_CHAIN_ID is {text!r}, expected a number", value=text)
+    return int(text) if text else None
+
+
+def _url_of_network(network: str) -> str:
+    """The node in one of ape's network choices, such as `base:sepolia:https://…`."""
+    if url := re.search(r"[a-z]+://.*", network):
+        return url[0]
+    if find_spec("ape") is None:
+        raise ConfigurationError(f"--network {network} names no node: use --rpc-url", value=network)
+    from rackstream.kit.cli import ape_bridge
+
+    return ape_bridge.url_of(network)
+
+
+def _public(location: str) -> str:
+    if "://" not in location:
+        return location
+    parts = urlsplit(location)
+    is_bare = not (parts.path.strip("/") or parts.query or "@" in parts.netloc or "," in location)
+    return location if is_bare else "URL"

@@ -1,0 +1,55 @@
+"""Readable messages for errors that a user can do something about."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import click
+
+from rackstream.errors import ContractReverted, RackstreamError, UnknownCluster, redacted
+from rackstream.logs import redact_libraries
+
+
+@dataclass
+class Report:
+    """`complete` makes the hints in a message ready to be pasted."""
+
+    complete: Callable[[str], str] = str
+
+
+@contextmanager
+def reported() -> Iterator[Report]:
+    """Turn expected errors into one message, with exit status 1. Others keep their traceback."""
+    redact_libraries()
+    report = Report()
+    try:
+        yield report
+    except click.ClickException as error:
+        error.message = report.complete(redacted(error.message))
+        raise
+    except Exception as error:
+        message = describe_error(error)
+        if message is None:
+            raise
+        raise click.ClickException(report.complete(message)) from error
+
+
+def describe_error(error: BaseException) -> str | None:
+    """The message for the user; None for an unexpected error, which keeps its traceback."""
+    if isinstance(error, ContractReverted):
+        from rackstream.chain.explain import explain
+
+        explained = explain(error)
+        return explained.sentence + (f"\nTry `{explained.hint}`." if explained.hint else "")
+    if isinstance(error, UnknownCluster):
+        return f"{error.message}: `rackstream cluster list` shows all clusters"
+    if isinstance(error, RackstreamError):
+        return redacted(str(error))
+    if "ape" in sys.modules:
+        from rackstream.kit.cli.ape_bridge import describe_ape_error
+
+        return describe_ape_error(error)
+    return None

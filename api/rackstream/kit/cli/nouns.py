@@ -1,0 +1,214 @@
+"""Declares `rackstream NOUN VERB`. A verb is an async function of a `Run` and its own options.
+
+    trade = Noun("trade", "Buy and sell shares.")
+
+    @trade.sends("cancel", signer="the offer's maker")
+    @click.argument("offer")
+    async def cancel(run: Run, offer: str) -> None: ...
+
+This module adds the options that all verbs share. It imports no chain code until a verb runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from difflib import get_close_matches
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, Literal
+
+import click
+
+from rackstream.kit.cli.options import Wallet
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+
+Action = Callable[..., Awaitable[None]]
+
+Check = Literal["code", "sources", "none"]
+"""How much of the deployment record is compared with the chain before a verb runs."""
+
+SETTINGS: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
+
+
+class PlainCommand(click.Command):
+    """Reports expected errors in one message, with exit status 1. Others keep their traceback."""
+
+    def invoke(self, ctx: click.Context) -> Any:
+        from rackstream.kit.cli.failures import reported
+
+        with reported():
+            return super().invoke(ctx)
+
+
+class Group(click.Group):
+    """Lists its commands in the order of their declaration, and suggests one for a mistyped
+    name."""
+
+    command_class = PlainCommand
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(self.commands)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        # click's own list cuts each description off at the end of the line.
+        commands = {name: self.get_command(ctx, name) for name in self.list_commands(ctx)}
+        with formatter.section("Commands"):
+            formatter.write_dl(
+                [(name, found.get_short_help_str(200)) for name, found in commands.items() if found]
+            )
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        name = args[0]
+        if not (ctx.resilient_parsing or name.startswith("-") or self.get_command(ctx, name)):
+            similar = " or ".join(f"`{command}`" for command in self.suggestions(ctx, name))
+            ctx.fail(
+                f"No such command {name!r}." + (f" Did you mean {similar}?" if similar else "")
+            )
+        return super().resolve_command(ctx, args)
+
+    def suggestions(self, ctx: click.Context, name: str) -> list[str]:
+        """Whole commands that the user may have meant."""
+        similar = get_close_matches(name, self.list_commands(ctx), n=2)
+        return [f"{ctx.command_path} {other}" for other in similar]
+
+
+@dataclass(frozen=True)
+class Needs:
+    """What a verb needs besides its own options. `signer` says who may sign; None if it only
+    reads."""
+
+    signer: str | None = None
+    has_account: bool = False
+    deploys: bool = False
+    check: Check = "code"
+
+
+class Verb(click.Command):
+    """A command on a chain. `own` are its parameters without the shared ones."""
+
+    def __init__(self, name: str, action: Action, needs: Needs) -> None:
+        self.action, self.needs = action, needs
+        self.own: list[click.Parameter] = list(reversed(getattr(action, "__click_params__", [])))
+        self._shared = [*_account_options(needs), *_output_options(needs), *_connection_options()]
+        super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
+
+    async def call(self, run: Run, **options: Any) -> None:
+        """Run it from an old spelling or the console. Missing options have their defaults."""
+        ctx = click.Context(self)
+        defaults = {
+            str(parameter.name): parameter.type_cast_value(ctx, parameter.get_default(ctx))
+            for parameter in self.own
+            if not parameter.required
+        }
+        defaults |= {str(part.name): () for part in self.own if part.multiple and not part.default}
+        await self.action(run, **{**defaults, **options})
+
+    def invoke(self, ctx: click.Context) -> None:
+        from rackstream.kit.cli.connection import choose_connection
+        from rackstream.kit.cli.failures import reported
+        from rackstream.kit.cli.run import Mode, start
+
+        own = {str(parameter.name): ctx.params[str(parameter.name)] for parameter in self.own}
+        given = {name: value for name, value in ctx.params.items() if name not in own}
+        with ctx.scope(cleanup=False), reported() as report:
+            connection = choose_connection(
+                **{name: given.pop(name, None) for name in (*_CONNECTION, "account")}
+            )
+            report.complete = connection.complete_hints
+            start(connection, Mode(**given), self.needs, lambda run: self.action(run, **own))
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        own = [record for part in self.own if (record := part.get_help_record(ctx))]
+        shared = [record for part in self._shared if (record := part.get_help_record(ctx))]
+        for title, records in (("Options", own), ("Common options", shared)):
+            if records:
+                with formatter.section(title):
+                    formatter.write_dl(records)
+
+
+class Noun(Group):
+    """A group of verbs."""
+
+    def __init__(self, name: str, summary: str) -> None:
+        super().__init__(name, help=summary, context_settings=SETTINGS)
+
+    def noun(self, name: str, summary: str) -> Noun:
+        """A group within this one, as `spec` in `rackstream cluster spec apply`."""
+        inner = Noun(name, summary)
+        self.add_command(inner)
+        return inner
+
+    def reads(
+        self, name: str, *, has_account: bool = False, check: Check = "code"
+    ) -> Callable[[Action], Verb]:
+        """Declare a verb that sends nothing. With `has_account`, it takes `--account`."""
+        return self._verb(name, Needs(has_account=has_account, check=check))
+
+    def sends(
+        self, name: str, *, signer: str, deploys: bool = False, check: Check = "code"
+    ) -> Callable[[Action], Verb]:
+        """Declare a verb that sends plans. `signer` names who may, as in "the issuer". With
+        `deploys`, it takes `--deployer`."""
+        return self._verb(name, Needs(signer, True, deploys, check))
+
+    def _verb(self, name: str, needs: Needs) -> Callable[[Action], Verb]:
+        def declare(action: Action) -> Verb:
+            verb = Verb(name, action, needs)
+            self.add_command(verb)
+            return verb
+
+        return declare
+
+
+_CONNECTION: Final = ("profile", "rpc_url", "network", "deployments")
+
+
+def _connection_options() -> list[click.Option]:
+    return [
+        click.Option(["--profile"], metavar="NAME", help="Default: the profile in use."),
+        click.Option(["--rpc-url"], metavar="URL", help="A node, instead of the profile's."),
+        click.Option(["--network"], hidden=True),
+        click.Option(
+            ["--deployments"], metavar="FOLDER|URL", help="Where the deployment record is."
+        ),
+    ]
+
+
+def _account_options(needs: Needs) -> list[click.Option]:
+    default = "Default: the profile's account, or TEST::0 on a local chain."
+    if needs.signer is None:
+        own = click.Option(["--account"], metavar="ALIAS", help=f"Your account. {default}")
+        return [own] if needs.has_account else []
+    options = [
+        click.Option(["--account"], metavar="ALIAS", help=f"Signs: {needs.signer}. {default}"),
+        click.Option(
+            ["--from", "sender"],
+            type=Wallet(),
+            metavar="ADDRESS",
+            help="Plan for an account that signs elsewhere, such as a Safe.",
+        ),
+        click.Option(
+            ["--safe-batch"],
+            type=click.Path(dir_okay=False, path_type=Path),
+            help="With --from: write the steps for Safe's Transaction Builder.",
+        ),
+    ]
+    if needs.deploys:
+        text = "Creates the contracts, which needs no role. Default: the account that signs."
+        options.append(click.Option(["--deployer"], metavar="ALIAS", help=text))
+    return options
+
+
+def _output_options(needs: Needs) -> list[click.Option]:
+    as_json = click.Option(["--json", "is_json"], is_flag=True, help="Print the result as JSON.")
+    if needs.signer is None:
+        return [as_json]
+    return [
+        click.Option(["--yes", "-y"], is_flag=True, help="Do not ask for confirmation."),
+        click.Option(["--dry-run"], is_flag=True, help="Check and show the steps; send nothing."),
+        as_json,
+    ]

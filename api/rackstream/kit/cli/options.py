@@ -1,0 +1,132 @@
+"""Parameter types and options that many commands share.
+
+Help and completion import this module, so it imports the rest only when a value is converted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import click
+
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+ID: Final = click.IntRange(1, 2**32 - 1)
+
+EPOCH_HELP: Final = "Hours since 1970, as `rackstream cluster uptime` shows them."
+DOCUMENT_HELP: Final = "The legal document's SHA-256, or a text of up to 32 bytes."
+
+
+class SixDecimals(click.ParamType):
+    """An amount of dollars or shares, converted to millionths."""
+
+    name = "number"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        from rackstream.domain.amounts import parse_amount
+        from rackstream.errors import Malformed
+
+        try:
+            return value if isinstance(value, int) else parse_amount(value, "amount")
+        except Malformed as error:
+            self.fail(error.message, param, ctx)
+
+
+class InputFile(click.Path):
+    """A file to read. Expands `~`, which shells leave as it is in `--trace=~/gpu.csv`."""
+
+    def __init__(self) -> None:
+        super().__init__(dir_okay=False, path_type=Path)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        # The home directory of an unknown user.
+        with suppress(RuntimeError):
+            value = Path(value).expanduser()
+        return super().convert(value, param, ctx)
+
+
+class UtcTime(click.ParamType):
+    """A date, or a date and time, in UTC, converted to the Unix second."""
+
+    name = "date"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        from rackstream.formatting import parse_utc
+
+        try:
+            return value if isinstance(value, int) else parse_utc(value)
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
+
+
+class Reference(click.ParamType):
+    """32 bytes in hexadecimal, such as a document's SHA-256, or a text of at most 32 bytes."""
+
+    name = "reference"
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> bytes:
+        from rackstream.domain.signing.codec import reference_of
+
+        try:
+            return value if isinstance(value, bytes) else reference_of(value)
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
+
+
+class Wallet(click.ParamType):
+    """An address, or the alias of an account (TEST::n on a local chain)."""
+
+    name = "address|alias"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if ctx is not None and ctx.resilient_parsing:
+            return value
+        from rackstream.domain.signing.codec import parse_address
+        from rackstream.errors import RackstreamError
+        from rackstream.kit.cli.accounts import find_signer
+
+        try:
+            if value.lower().startswith("0x"):
+                return parse_address(value, param.name if param and param.name else "address")
+            return getattr(ctx and ctx.command, "find_signer", find_signer)(value).address
+        except RackstreamError as error:
+            self.fail(error.message, param, ctx)
+
+
+def cluster_argument(function: Function) -> Function:
+    """`CLUSTER`, the id of a cluster. The old spellings have it as `--cluster`."""
+    return click.argument("cluster_id", metavar="CLUSTER", type=ID)(function)
+
+
+def cluster_option(function: Function) -> Function:
+    """`--cluster`, required."""
+    return click.option(
+        "--cluster", "cluster_id", type=ID, required=True, help="Id of the cluster."
+    )(function)
+
+
+def loan_option(function: Function) -> Function:
+    """`--loan`, for clusters with several loans."""
+    return click.option(
+        "--loan",
+        "rank",
+        type=click.IntRange(1, 4),
+        help="The loan's rank: 1 is the most senior. Default: the cluster's only loan.",
+    )(function)
+
+
+def epoch_option(function: Function) -> Function:
+    """`--epoch`, required."""
+    return click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)(function)
+
+
+def again_option(function: Function) -> Function:
+    """`--again`, for plans that can have `done_before`."""
+    return click.option("--again", is_flag=True, help="Do it even if you did the same before.")(
+        function
+    )

@@ -1,0 +1,99 @@
+"""Profiles: named connections, in one file in the user's configuration folder.
+
+Only its owner can read the file, because the URL of a node often contains an access key.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tempfile
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from platformdirs import user_config_path
+
+from rackstream.errors import ConfigurationError
+
+
+@dataclass(frozen=True)
+class Profile:
+    """`rpc_url` may list several nodes, separated by commas. `deployments` is an absolute folder
+    or a URL; `account` is an alias."""
+
+    rpc_url: str = field(repr=False)
+    chain_id: int
+    deployments: str
+    account: str | None = None
+
+
+@dataclass
+class Profiles:
+    """All profiles by name, and the name of the one in use."""
+
+    by_name: dict[str, Profile] = field(default_factory=dict)
+    current: str | None = None
+
+    def named(self, name: str) -> Profile:
+        """Raises ConfigurationError."""
+        if name not in self.by_name:
+            known = ", ".join(self.by_name) or "none"
+            raise ConfigurationError(f"there is no profile {name!r}. Profiles: {known}", value=name)
+        return self.by_name[name]
+
+
+def path() -> Path:
+    home = os.environ.get("XDG_CONFIG_HOME")
+    return (Path(home) / "rackstream" if home else user_config_path("rackstream")) / "profiles.json"
+
+
+def load() -> Profiles:
+    """The stored profiles. Raises ConfigurationError if the file is damaged."""
+    try:
+        document = json.loads(path().read_bytes())
+        by_name = {
+            name: Profile(
+                str(entry["rpcUrl"]),
+                int(entry["chainId"]),
+                str(entry["deployments"]),
+                str(entry["account"]) if entry.get("account") else None,
+            )
+            for name, entry in document["profiles"].items()
+        }
+        return Profiles(by_name, str(document["current"]) if document.get("current") else None)
+    except FileNotFoundError:
+        return Profiles()
+    except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise ConfigurationError(
+            f"{path()} cannot be read ({type(error).__name__}). Repair or delete it",
+            value=str(path()),
+        ) from error
+
+
+def save(profiles: Profiles) -> None:
+    """Replace the file atomically. Raises ConfigurationError."""
+    entries = {
+        name: {
+            "rpcUrl": profile.rpc_url,
+            "chainId": profile.chain_id,
+            "deployments": profile.deployments,
+            "account": profile.account,
+        }
+        for name, profile in profiles.by_name.items()
+    }
+    try:
+        path().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with tempfile.NamedTemporaryFile("w", dir=path().parent, delete=False) as file:
+            json.dump({"current": profiles.current, "profiles": entries}, file, indent=2)
+        os.replace(file.name, path())
+    except OSError as error:
+        raise ConfigurationError(f"{path()} cannot be written: {error.strerror}") from error
+
+
+def add(name: str, profile: Profile) -> bool:
+    """Store a profile, and use it unless another one is in use; returns whether it is in use."""
+    profiles = load()
+    profiles.by_name[name] = profile
+    profiles.current = profiles.current or name
+    save(profiles)
+    return profiles.current == name

@@ -1,0 +1,279 @@
+"""One run of a command: its chain, its account, its confirmation and its output.
+
+Results go to standard output. Plans, questions and warnings go to standard error. With `--json`,
+standard output has one JSON document and nothing else.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import sys
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from rackstream.chain.networks import network_name
+from rackstream.chain.plan import Plan, Planner, Step, simulate
+from rackstream.chain.platform import Platform
+from rackstream.chain.signer import Observer, Sent, Signer, send_plan, wait_until_idle
+from rackstream.chain.views import Receipt
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import Conflict
+from rackstream.keys import refuse_well_known
+from rackstream.kit.cli.connection import Connection, open_platform
+from rackstream.kit.cli.json_output import plain
+from rackstream.kit.cli.nouns import Needs
+from rackstream.kit.cli.safe_batch import write_batch
+from rackstream.types import LOCAL_CHAIN_ID, Address, Signature
+
+if TYPE_CHECKING:
+    from rich.console import Console, RenderableType
+
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+"""Names on chain are strangers' text, which must not control the terminal."""
+
+
+@dataclass(frozen=True)
+class Mode:
+    """The options that say how a command sends and prints. `output` is the console's."""
+
+    yes: bool = False
+    dry_run: bool = False
+    is_json: bool = False
+    sender: Address | None = None
+    safe_batch: Path | None = None
+    deployer: str | None = None
+    output: Console | None = None
+
+
+class _Stopped(Exception):
+    """The steps were shown or written instead of sent, so the command ends."""
+
+
+class Run(Observer):
+    """What a verb works with. Set `asks` to False where an old spelling asks no question."""
+
+    def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
+        self.platform = platform
+        self.connection = connection
+        self.mode = mode
+        self.asks = not mode.yes
+        self._accepted: set[str] | None = None
+        self._is_again = False
+        self._result: dict[str, Any] = {}
+        self._document: object = None
+        self._steps: list[dict[str, Any]] = []
+        self._terms: list[str] = []
+        self._messages: list[str] = []
+
+    # -- the account ------------------------------------------------------------------------------
+
+    @property
+    def address(self) -> Address:
+        """The account for which the command plans."""
+        return self.mode.sender or self._account.address
+
+    @cached_property
+    def _account(self) -> Signer:
+        account = self.connection.account
+        if account is None and self.platform.chain_id != LOCAL_CHAIN_ID:
+            raise click.UsageError(
+                f"chain {self.platform.chain_id} is not local: --account is required"
+            )
+        return account if isinstance(account, Signer) else self._find(account or "TEST::0")
+
+    def _find(self, alias: str) -> Signer:
+        signer = self.connection.find_signer(alias)
+        refuse_well_known(signer.address, self.platform.chain_id)
+        return signer
+
+    # -- sending ----------------------------------------------------------------------------------
+
+    async def send(self, plan: Plan | Planner, *, again: bool = False) -> Sent:
+        """Show a plan, ask, and send it. A plan without steps prints its note and returns an empty
+        result. With `--dry-run` or `--from`, the command ends here."""
+        self._is_again = again
+        mode = self.mode
+        deployer = None if mode.deployer is None else self._find(mode.deployer)
+        signer = self._account if mode.sender is None else Signer(mode.sender)
+        return await send_plan(self.platform, plan, signer, deployer=deployer, observer=self)
+
+    def sign(self, typed_data: Mapping[str, Any], *terms: str) -> Signature:
+        """Show what a message (EIP-712) means, ask, and sign it. With `--dry-run`, the command ends
+        here."""
+        if self.mode.sender is not None:
+            raise click.UsageError("this signs a message, which needs --account instead of --from")
+        self._terms += terms
+        self._show_terms(terms)
+        if self.mode.dry_run:
+            self.warn("Nothing was signed.")
+            raise _Stopped
+        self._ask(terms)
+        return self._account.sign(typed_data)
+
+    async def planned(self, plan: Plan) -> None:
+        if not plan.steps:
+            if plan.note is not None:
+                self.say(plan.note)
+            return
+        if plan.done_before is not None and not self._is_again:
+            raise Conflict(f"{plan.done_before} Add --again to do it once more.")
+        self._terms += [term for term in plan.terms if term not in self._terms]
+        self._show_terms(plan.terms)
+        for step in plan.steps:
+            self.warn(f"  → {step.text}")
+        if self._accepted is None:
+            for text in plan.later:
+                self.warn(f"  → Then: {text}")
+        creates = plan.steps[0].to is None
+        if self.mode.dry_run or (self.mode.sender is not None and not creates):
+            await self._hand_over(plan)
+        if creates and self.mode.sender is not None and self.mode.deployer is None:
+            raise click.UsageError(
+                "the next step creates a contract, which a multi-signature account cannot do: name"
+                " any account that pays for gas with --deployer"
+            )
+        self._ask(plan.terms)
+
+    def mined(self, step: Step, receipt: Receipt) -> None:
+        self._steps.append(_step_json(step) | {"txHash": to_hex(receipt.tx_hash)})
+        self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
+
+    def _show_terms(self, terms: Iterable[str]) -> None:
+        if self._accepted is None:
+            alias = self.connection.account if self.mode.sender is None else None
+            named = f"{alias} ({self.address})" if isinstance(alias, str) else self.address
+            self.warn(f"On {network_name(self.platform.chain_id)}, as {named}:")
+        for term in terms:
+            if term not in (self._accepted or ()):
+                self.warn(f"  {term}")
+
+    def _ask(self, terms: Iterable[str]) -> None:
+        """Ask once, and again for terms that the answer did not cover."""
+        if self.asks and (self._accepted is None or not self._accepted.issuperset(terms)):
+            try:
+                is_accepted = click.confirm("Sign?", err=True)
+            except click.Abort:
+                if sys.stdin.isatty():
+                    raise
+                raise click.ClickException(
+                    "there is no answer to the question: add --yes"
+                ) from None
+            if not is_accepted:
+                raise click.Abort
+        self._accepted = {*(self._accepted or ()), *terms}
+
+    async def _hand_over(self, plan: Plan) -> None:
+        """End the command with the unsigned steps."""
+        if plan.is_independent:
+            await simulate(self.platform, plan.steps, self.address)
+        self._steps += map(_step_json, plan.steps)
+        self._result["later"] = list(plan.later)
+        path = self.mode.safe_batch
+        if path is not None and not self.mode.dry_run:
+            write_batch(path, plan, self.platform.chain_id, self.address)
+            self.say(f"Import {path} into Safe’s Transaction Builder, and execute it there.")
+        elif self.mode.sender is not None and not self.mode.is_json:
+            for step in plan.steps:
+                if step.to is not None:
+                    self.say(f"to   {step.to}\ndata {to_hex(step.data)}")
+        if plan.later and not self.mode.dry_run:
+            self.say("Then run this command again for the next steps.")
+        self.warn("These steps were not sent.")
+        raise _Stopped
+
+    # -- output -----------------------------------------------------------------------------------
+
+    def say(self, text: str, **fields: object) -> None:
+        """Print a result. With `--json`, `fields` are added to the document; name them in
+        camelCase."""
+        self._result |= fields
+        self._messages.append(text)
+        self._print(text, is_result=not self.mode.is_json)
+
+    def warn(self, text: str) -> None:
+        """Print something that is not the result."""
+        self._print(text, is_result=False)
+
+    def show(self, document: object, *parts: RenderableType) -> None:
+        """Print a reader's result: `document` with `--json`, otherwise tables and texts.
+
+        The document is made of JSON models, dataclasses, mappings and lists.
+        """
+        if self.mode.is_json:
+            self._document = document
+            return
+        from rackstream.kit.cli.tables import standard_output
+
+        for part in parts:
+            if isinstance(part, str):
+                self._print(part, is_result=True)
+            else:
+                (self.mode.output or standard_output()).print(part)
+
+    def _print(self, text: str, *, is_result: bool) -> None:
+        text = self.connection.complete_hints(_CONTROL.sub("�", text))
+        if self.mode.output is None:
+            click.echo(text, err=not is_result)
+        else:
+            self.mode.output.print(text, markup=False, highlight=False, soft_wrap=True)
+
+    def print_json(self, needs: Needs) -> None:
+        """Print the document of `--json`."""
+        document = self._document
+        if needs.signer is not None:
+            document = {
+                "chainId": self.platform.chain_id,
+                "from": self.address,
+                "terms": self._terms,
+                "steps": self._steps,
+                "messages": self._messages,
+                **self._result,
+                **({} if document is None else {"result": document}),
+            }
+        click.echo(json.dumps(plain(self._result if document is None else document), indent=2))
+
+    @property
+    def has_result(self) -> bool:
+        return bool(self._steps or self._messages) or self._document is not None
+
+
+def start(
+    connection: Connection, mode: Mode, needs: Needs, action: Callable[[Run], Awaitable[None]]
+) -> None:
+    """Connect, verify the deployment record, and run a verb."""
+    if mode.safe_batch is not None and mode.sender is None:
+        raise click.UsageError("--safe-batch needs --from, the address of the Safe")
+
+    async def work() -> None:
+        platform = await open_platform(
+            connection, needs.check, lambda text: click.echo(text, err=True)
+        )
+        run = Run(platform, connection, mode)
+        try:
+            # An old spelling can also read, and then needs no account.
+            has_account = connection.account is not None or platform.chain_id == LOCAL_CHAIN_ID
+            if needs.signer is not None and has_account and not mode.dry_run:
+                await wait_until_idle(platform.client, run.address)
+            with suppress(_Stopped):
+                await action(run)
+        finally:
+            await platform.client.close()
+            # Also after a failure: programs must learn which steps were sent.
+            if mode.is_json and run.has_result:
+                run.print_json(needs)
+
+    # Not `asyncio.run`: its handler of Ctrl-C would not interrupt a question.
+    with asyncio.Runner() as runner:
+        runner.get_loop().run_until_complete(work())
+
+
+def _step_json(step: Step) -> dict[str, Any]:
+    return {"to": step.to, "value": "0", "data": to_hex(step.data), "text": step.text}

@@ -1,0 +1,51 @@
+"""Writes a plan as a batch file that Safe's Transaction Builder imports."""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+from rackstream.chain.plan import Plan
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import ConfigurationError
+from rackstream.types import Address
+
+
+def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
+    """Raises ConfigurationError if the file cannot be written."""
+    batch: dict[str, Any] = {
+        "version": "1.0",
+        "chainId": str(chain_id),
+        "createdAt": int(time.time() * 1_000),
+        "meta": {
+            "name": path.stem,
+            "description": " ".join([*plan.terms, *(step.text for step in plan.steps)]),
+            "createdFromSafeAddress": safe,
+        },
+        "transactions": [
+            {"to": step.to, "value": "0", "data": to_hex(step.data)} for step in plan.steps
+        ],
+    }
+    batch["meta"]["checksum"] = checksum({**batch, "meta": {**batch["meta"], "name": None}})
+    try:
+        path.write_text(json.dumps(batch, indent=2) + "\n")
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be written: {error.strerror}") from error
+
+
+def checksum(batch: object) -> str:
+    """The builder warns that a file was modified unless it has this checksum of its content."""
+    return to_hex(keccak256(_canonical(batch).encode()))
+
+
+def _canonical(value: object) -> str:
+    """An object is the list of its sorted keys, then each value with a comma."""
+    if isinstance(value, dict):
+        keys = sorted(value)
+        return "{" + _canonical(keys) + "".join(f"{_canonical(value[key])}," for key in keys) + "}"
+    if isinstance(value, list):
+        return f"[{','.join(map(_canonical, value))}]"
+    return json.dumps(value, ensure_ascii=False)

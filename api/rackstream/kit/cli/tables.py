@@ -1,0 +1,46 @@
+"""Tables that never truncate: long amounts and addresses continue on the next line."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rich.console import Console
+from rich.table import Table
+
+from rackstream.formatting import dollars, units
+
+PIPE_COLUMNS: Final = 132
+
+
+def standard_output() -> Console:
+    """A console for standard output. Files and pipes, which have no width, get a fixed one."""
+    terminal = Console()
+    return terminal if terminal.is_terminal else Console(width=PIPE_COLUMNS)
+
+
+def table_of(title: str, *columns: str) -> Table:
+    table = Table(title=title, title_justify="left", header_style="bold")
+    for column in columns:
+        table.add_column(column, overflow="fold")
+    return table
+
+
+def numbers(table: Table, *columns: str) -> None:
+    for column in columns:
+        table.add_column(column, justify="right", overflow="fold")
+
+
+def money(usd6: int) -> str:
+    """An amount in dollars, and below it in units of $0.000001."""
+    return f"{dollars(usd6)}\n[dim]{units(usd6)}[/dim]"
+
+
+def money_in_line(usd6: int) -> str:
+    """An amount in dollars and units, in one line."""
+    return f"{dollars(usd6, decimals=2 if usd6 % 10_000 == 0 else 6)} ({units(usd6)} units)"
+
+
+def gpu_hours(gpu_seconds: int) -> str:
+    """GPU-seconds as GPU-hours, rounded down."""
+    hundredths = gpu_seconds // 36
+    return f"{hundredths // 100:,}.{hundredths % 100:02d} GPU-h"

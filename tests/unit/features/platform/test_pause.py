@@ -1,0 +1,53 @@
+"""Pauses of incoming money, and test dollars."""
+
+from ape import chain
+
+from rackstream.features.platform import plans
+from rackstream.features.platform.reader import read_pauses
+from rackstream.formatting import SECONDS_A_DAY
+
+
+def paused_until(record):
+    return [entrance.paused_until for entrance in record.read(read_pauses)]
+
+
+def test_pause__one_contract_may_not_pause_again_yet__the_other_one_pauses(
+    record, terminal, guardian
+):
+    record.system().waterfall.pauseInflow(60, sender=guardian)
+    chain.mine(timestamp=int(chain.pending_timestamp) + 60)
+
+    result = terminal.run("platform pause --hours 24", guardian)
+
+    assert result.exit_code == 1
+    assert "The last pause was too recent. The next can begin 2030-01-08" in result.stderr
+    income, payments = paused_until(record)
+    assert income is None
+    assert payments is not None
+
+
+def test_pause__again__changes_nothing_until_resumed(record, guardian):
+    record.send(guardian, plans.pause, SECONDS_A_DAY)
+    before = paused_until(record)
+
+    assert not record.send(guardian, plans.pause, 7 * SECONDS_A_DAY)
+
+    assert paused_until(record) == before
+    record.send(guardian, plans.resume)
+    assert paused_until(record) == [None, None]
+
+
+def test_pause__old_spelling__asks_only_before_a_pause(terminal, guardian):
+    assert terminal.old("pause --hours 1", guardian, answer="n").exit_code == 1
+    assert "income of clusters: open" in terminal.old("pause").stdout
+    assert "paused until" in terminal.old("pause --hours 1", guardian).stdout
+    assert "paused" not in terminal.old("pause --resume", guardian, answer="n").stdout
+
+
+def test_mint__either_spelling__gives_test_dollars(record, terminal, holder):
+    assert terminal.ok(f"dev mint --to {holder.address} --dollars 20000").endswith(
+        f"$20,000.00 minted to {holder.address}\n"
+    )
+    assert terminal.old("mint_test_usd --to TEST::11 --dollars 0.5", answer="n").exit_code == 0
+
+    assert record.system().stablecoin.balanceOf(holder) == 20_000_500_000

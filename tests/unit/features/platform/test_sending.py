@@ -1,0 +1,81 @@
+"""What all sending commands share: simulation, confirmation, dry runs and JSON."""
+
+import json
+
+import pytest
+from ape import chain
+
+from rackstream.chain.plan import Plan
+from rackstream.errors import ChainError, ContractReverted
+
+MINT = "dev mint --to TEST::11 --dollars 5"
+
+
+def test_send__answer_is_no__names_chain_and_account_and_sends_nothing(terminal, deployer):
+    height = chain.blocks.height
+
+    result = terminal.run(MINT, deployer, answer="n")
+
+    assert (result.exit_code, chain.blocks.height) == (1, height)
+    assert f"On the local chain, as TEST::0 ({deployer.address}):" in result.stderr
+    assert "Mint $5.00 in test dollars" in result.stderr
+
+
+def test_send__dry_run_as_json__has_the_unsigned_steps(record, terminal, deployer, holder):
+    height, coin = chain.blocks.height, record.system().stablecoin
+
+    document = terminal.json(f"{MINT} --dry-run")
+
+    assert chain.blocks.height == height
+    (step,) = document["steps"]
+    assert (document["from"], step["to"], "txHash" in step) == (deployer, coin.address, False)
+    deployer.transfer(step["to"], 0, data=step["data"])
+    assert coin.balanceOf(holder) == 5_000_000
+
+
+def test_send__yes_as_json__is_one_document_with_hash_and_result(terminal):
+    document = json.loads(terminal.run(f"{MINT} --yes --json", answer="n").stdout)
+
+    assert document["amountUsd6"] == "5000000"
+    assert not chain.get_receipt(document["steps"][0]["txHash"]).failed
+
+
+def test_send__missing_role__is_named(terminal, attacker):
+    assert f"needs the role “guardian”, which {attacker.address} does not have" in (
+        terminal.refused("platform pause --hours 1", attacker)
+    )
+
+
+def test_send__gas_limit__has_the_services_margin(record, deployer, holder):
+    from rackstream.features.platform.plans import mint
+
+    receipt = record.send(deployer, mint, holder.address, 1).receipt
+
+    sent = chain.provider.make_request("eth_getTransactionByHash", ["0x" + receipt.tx_hash.hex()])
+    assert int(sent["gas"], 16) >= receipt.gas_used * 5 // 4
+
+
+def test_send_plan__later_step_would_fail__not_even_the_approval_is_sent(record, holder):
+    async def pay_without_money(platform, _):
+        coin, payments = platform.stablecoin, platform.contract("InferencePayments")
+        return Plan.of(
+            coin.step("approve", payments.address, 5, text="Approve."),
+            payments.step("deposit", 5, text="Deposit."),
+        )
+
+    nonce = holder.nonce
+    with pytest.raises(ContractReverted, match="exceeds balance"):
+        record.send(holder, pay_without_money)
+
+    assert holder.nonce == nonce
+
+
+def test_send_plan__planner_repeats_a_mined_step__stops(record, deployer, holder):
+    async def forgetful(platform, _):
+        step = platform.contract("TestUsd").step("mint", holder.address, 1, text="Mint.")
+        return Plan.of(step, later=["More."])
+
+    with pytest.raises(ChainError, match="planned again"):
+        record.send(deployer, forgetful)
+
+    assert record.system().stablecoin.balanceOf(holder) == 1
