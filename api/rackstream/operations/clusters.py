@@ -16,12 +16,12 @@ from ape.contracts import ContractInstance
 from rackstream.chain import roles
 from rackstream.chain.deployments import SHARE
 from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.network import simulate
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
 from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
 from rackstream.formatting import shares
 from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment.network import simulate
 from rackstream.operations.events import newest_first
 
 ZERO_ADDRESS = "0x0000000000000000000000000000000000000000"

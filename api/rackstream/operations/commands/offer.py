@@ -7,14 +7,8 @@ from pathlib import Path
 
 import click
 
-from rackstream.operations.command_line import (
-    InputFile,
-    Wallet,
-    account_option,
-    command,
-    open_record,
-    signer,
-)
+from rackstream.kit.cli.options import InputFile, Wallet
+from rackstream.operations.command_line import account_option, command, open_record, signer
 
 
 @command
@@ -52,7 +46,7 @@ def cli(
     the file and opens the funding. The file is described in docs/raise.md.
     """
     from rackstream.operations import cluster_file
-    from rackstream.operations.deployment.published import require_own
+    from rackstream.operations.command_line import require_own
     from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import sale
 

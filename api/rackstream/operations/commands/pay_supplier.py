@@ -23,8 +23,8 @@ def cli(
     test. If a test has ended, this command evaluates it first. A test that would fail gets another
     day.
     """
+    from rackstream.deployment.financing_contracts import vehicle_of
     from rackstream.formatting import exact_dollars, utc
-    from rackstream.operations.deployment.financing_contracts import vehicle_of
     from rackstream.operations.lending import consents
     from rackstream.operations.raising import sale
 

@@ -11,9 +11,8 @@ from rackstream.deployment.network import simulate
 from rackstream.deployment.system import System
 from rackstream.domain.revenue.debt_service import interest_up
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS
-from rackstream.errors import Incoherent
+from rackstream.errors import DeploymentError, Incoherent
 from rackstream.formatting import SECONDS_A_DAY, exact_dollars, percent
-from rackstream.operations.deployment.system import DeploymentError
 from rackstream.operations.lending.consents import VehicleCall
 from rackstream.operations.lending.loans import NOW, facilities_of
 from rackstream.operations.lifecycle.retirement import ProceedsKind

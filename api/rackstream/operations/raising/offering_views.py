@@ -9,17 +9,18 @@ from typing import Any
 from ape import chain
 from ape.contracts import ContractInstance
 
+from rackstream.chain.deployments import OFFERING
+from rackstream.deployment.financing_contracts import (
+    offering_of,
+    vehicle_of,
+)
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import instance
+from rackstream.errors import DeploymentError
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.lock_up import describe_lock_up
 from rackstream.formatting import exact_dollars
 from rackstream.operations.clusters import require_cluster, share_of
-from rackstream.operations.deployment.artifacts import OFFERING
-from rackstream.operations.deployment.financing_contracts import (
-    offering_of,
-    vehicle_of,
-)
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.system import DeploymentError, instance
 from rackstream.operations.events import newest_first
 from rackstream.operations.raising.offering_refusals import STATE_WORDS
 from rackstream.operations.raising.offering_terms import LoanLimits, PriorClaims, SaleTerms

@@ -15,16 +15,9 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
+from rackstream.chain.deployments import OFFERING
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.errors import ConfigurationError
-from rackstream.features.offerings.contract import OfferingState
-from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import SECONDS_A_DAY, utc
-from rackstream.operations import clusters
-from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.deployment.artifacts import OFFERING
-from rackstream.operations.deployment.financing_contracts import (
+from rackstream.deployment.financing_contracts import (
     LoanCeiling,
     deploy_facility,
     deploy_vehicle,
@@ -35,10 +28,17 @@ from rackstream.operations.deployment.financing_contracts import (
     require_genuine_facility,
     vehicle_of,
 )
-from rackstream.operations.deployment.network import simulate
-from rackstream.operations.deployment.record import Record
-from rackstream.operations.deployment.role_holders import members_of
-from rackstream.operations.deployment.system import DeploymentError, instance
+from rackstream.deployment.network import simulate
+from rackstream.deployment.record import Record
+from rackstream.deployment.role_holders import members_of
+from rackstream.deployment.system import instance
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.errors import ConfigurationError, DeploymentError
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.shares.contract import HoldingRefusal
+from rackstream.formatting import SECONDS_A_DAY, utc
+from rackstream.operations import clusters
+from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.raising.offering_refusals import holding_rule, require_possible
 from rackstream.operations.raising.offering_terms import OfferingPlan

@@ -16,7 +16,7 @@ from rich.console import Console
 
 from rackstream.chain import roles
 from rackstream.cli.console.investor_verbs import InvestorConsole
-from rackstream.deployment.financing_contracts import NoVehicle, vehicle_of
+from rackstream.deployment.financing_contracts import NoVehicle, deploy_vehicle, vehicle_of
 from rackstream.deployment.record import Record
 from rackstream.deployment.role_holders import members_of
 from rackstream.errors import ConfigurationError, DeploymentError, InvalidInput, RackstreamError
@@ -27,7 +27,6 @@ from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.commands import borrow as borrow_command
 from rackstream.operations.commands import refund as refund_command
 from rackstream.operations.commands import subscribe as subscribe_command
-from rackstream.operations.deployment.financing_contracts import deploy_vehicle
 from rackstream.operations.lifecycle import specifications
 from rackstream.operations.raising import offering_views, sale, subscriptions
 from rackstream.operations.raising.offering_refusals import OfferingRefused
