@@ -11,9 +11,9 @@ import pytest
 from openpyxl import Workbook
 
 from rackstream.errors import InvalidInput
+from rackstream.features.power.price_columns import PriceFormat
+from rackstream.features.power.price_file import MAX_PRICES, read_prices
 from rackstream.formatting import parse_utc
-from rackstream.operations.power.price_columns import PriceFormat
-from rackstream.operations.power.price_file import MAX_PRICES, read_prices
 from rackstream.tables.layout import Layout
 
 BERLIN = ZoneInfo("Europe/Berlin")

@@ -11,7 +11,7 @@ from datetime import tzinfo
 from typing import Final
 
 from rackstream.errors import TableRefused
-from rackstream.operations.power.price_columns import stated_stamps
+from rackstream.features.power.price_columns import stated_stamps
 from rackstream.tables.header import shown
 from rackstream.tables.local_times import (
     DAY_SECONDS,

@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-from fractions import Fraction
 from itertools import groupby
 
 from rich.table import Table
 
 from rackstream.deployment.record import Record
+from rackstream.features.power.reader import PowerBill, kilowatt_hours, period_of
+from rackstream.features.power.schemas import CurtailmentJson
 from rackstream.formatting import dollars, exact_dollars, price, utc
 from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.operations.power.curtailing import read_curtailments
-from rackstream.operations.power.power_bill import GRID_PAYMENT, PowerBill, payments_for, period_of
 from rackstream.types import EPOCH_SECONDS
-
-
-def kilowatt_hours(kwh: Fraction) -> str:
-    whole, part = divmod(int(kwh * 1_000), 1_000)
-    return f"{whole:,}.{part:03d}"
 
 
 def bill_table(cluster_id: int, bill: PowerBill, *, is_hourly: bool) -> Table:
     """A row for each UTC day, or each hour."""
     table = table_of(f"Power of cluster {cluster_id} {period_of(bill.epochs)}", "from")
     numbers(table, "kWh", "a kWh", "supplier", "tariff", "owed back")
-    for _, hours in groupby(bill.hours, lambda one: one.epoch // (1 if is_hourly else 24)):
+    for _, hours in groupby(bill.hours, lambda hour: hour.epoch // (1 if is_hourly else 24)):
         part = PowerBill(tuple(hours))
         table.add_row(utc(part.epochs.start * EPOCH_SECONDS), *_cells(part))
     table.add_section()
@@ -41,11 +35,13 @@ def _cells(bill: PowerBill) -> list[str]:
     ]
 
 
-def curtailment_table(record: Record, cluster_id: int) -> Table:
+def curtailment_table(cluster_id: int, curtailments: list[CurtailmentJson]) -> Table:
     """A cluster's curtailments, with what the operator has passed on from the grid."""
     table = table_of(f"Curtailments of cluster {cluster_id}", "hours")
     numbers(table, "GPUs", "grid paid")
-    for one in read_curtailments(record, cluster_id):
-        paid = sum(usd6 for _, usd6 in payments_for(record, cluster_id, GRID_PAYMENT, one.epochs))
-        table.add_row(period_of(one.epochs), f"{one.gpus:,}", price(paid) if paid else "–")
+    for row in curtailments:
+        paid = price(int(row["gridPaidUsd6"])) if int(row["gridPaidUsd6"]) else "–"
+        table.add_row(
+            period_of(range(row["fromEpoch"], row["untilEpoch"])), f"{row['gpus']:,}", paid
+        )
     return table

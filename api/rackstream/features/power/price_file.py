@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.errors import InvalidInput, TableRefused
-from rackstream.formatting import utc
-from rackstream.operations.power.price_columns import (
+from rackstream.features.power.price_columns import (
     COLUMNS,
     PriceFormat,
     PriceUnit,
     stated_zone,
     unit_of,
 )
-from rackstream.operations.power.price_times import PriceTimes, TimeCells
+from rackstream.features.power.price_times import PriceTimes, TimeCells
+from rackstream.formatting import utc
 from rackstream.tables.files import open_tables
 from rackstream.tables.header import shown
 from rackstream.tables.numbers import has_no_reading, parse_amounts, plain_text
@@ -92,7 +92,7 @@ class PowerPrices:
         return (
             f". If it has intervals of two lengths, {before} minutes until"
             f" {utc(changes[0] * EPOCH_SECONDS)} and then {after}, settle the parts one by one with"
-            " --until and --from"
+            " --end and --start"
         )
 
 

@@ -1,0 +1,210 @@
+"""`rackstream power`: electricity at a supplier's hourly prices, and curtailments."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import click
+
+from rackstream.formatting import price
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import Function, InputFile, SixDecimals, UtcTime, cluster_argument
+from rackstream.tables.layout import Layout
+from rackstream.tables.options import layout_option
+from rackstream.types import EPOCH_SECONDS
+
+if TYPE_CHECKING:
+    from rackstream.features.power.reader import Payment, PowerBill
+    from rackstream.kit.cli.run import Run
+
+power = Noun("power", "Settle electricity at a supplier's hourly prices; announce curtailments.")
+
+OPERATOR = "the cluster's operator"
+
+
+def _epoch(_: click.Context, __: click.Parameter, second: int | None) -> int | None:
+    if second is not None and second % EPOCH_SECONDS:
+        raise click.BadParameter("expected a full hour, such as 2027-03-31T18:00")
+    return None if second is None else second // EPOCH_SECONDS
+
+
+def _zone(_: click.Context, __: click.Parameter, name: str | None) -> ZoneInfo | None:
+    try:
+        return ZoneInfo(name) if name else None
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise click.BadParameter("expected a time zone such as Europe/Berlin or UTC") from None
+
+
+def start_option(*other_flags: str, required: bool = False) -> Callable[[Function], Function]:
+    """`--start`. In verbs that send, `--from` names an account."""
+    return _hour_option(("--start", *other_flags, "from_epoch"), "Start of the first", required)
+
+
+def end_option(*other_flags: str, required: bool = False) -> Callable[[Function], Function]:
+    """`--end`."""
+    return _hour_option(("--end", *other_flags, "until_epoch"), "End of the last", required)
+
+
+def _hour_option(
+    names: tuple[str, ...], text: str, required: bool
+) -> Callable[[Function], Function]:
+    return click.option(
+        *names, type=UtcTime(), callback=_epoch, required=required, help=f"{text} hour, in UTC."
+    )
+
+
+def bill_options(function: Function) -> Function:
+    """How to read the price file, and how to show the bill."""
+    options: list[Callable[[Function], Function]] = [
+        click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
+        click.option("--unit", help="Such as USD/MWh or ct/kWh, if the header does not say."),
+        click.option("--usd-rate", type=SixDecimals(), help="Dollars for one of its currency."),
+        layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
+        click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: fees, taxes."),
+        click.option("--hourly", is_flag=True, help="Show each hour instead of each day."),
+    ]
+    for option in reversed(options):
+        function = option(function)
+    return function
+
+
+_prices_option = click.option(
+    "--prices", type=InputFile(), required=True, help="The supplier's prices: CSV or .xlsx."
+)
+
+
+@power.reads("bill")
+@cluster_argument
+@_prices_option
+@start_option()
+@end_option()
+@bill_options
+async def bill(run: Run, cluster_id: int, **options: Any) -> None:
+    """Compare the cluster's tariff with the supplier's price of each final hour."""
+    await _show_bill(run, cluster_id, **options)
+
+
+@power.sends("pay", signer=OPERATOR)
+@cluster_argument
+@_prices_option
+@start_option()
+@end_option()
+@bill_options
+async def pay(run: Run, cluster_id: int, **options: Any) -> None:
+    """Pay back what the tariff charged above the supplier's prices, once for each hour."""
+    from rackstream.features.power.reader import REBATE, Payment
+
+    found = await _show_bill(run, cluster_id, **options)
+    if found.rebate_usd6 > 0:
+        await _pay(run, cluster_id, REBATE, Payment(found.epochs, found.rebate_usd6))
+
+
+@power.sends("curtail", signer=OPERATOR)
+@cluster_argument
+@click.option(
+    "--gpus", type=click.IntRange(0), required=True, help="So many GPUs will be off; 0 withdraws."
+)
+@start_option(required=True)
+@end_option(required=True)
+async def curtail(run: Run, cluster_id: int, gpus: int, from_epoch: int, until_epoch: int) -> None:
+    """Announce that GPUs will be off for the grid, or withdraw the announcement."""
+    from rackstream.features.leases.reader.curtailments import Curtailment
+    from rackstream.features.power import plans
+    from rackstream.features.power.reader import period_of
+
+    planned = Curtailment(range(from_epoch, until_epoch), gpus)
+    plan = await plans.curtail(run.platform, run.address, cluster_id, planned)
+    await run.send(plan)
+    if plan.steps:
+        run.say(f"Announced: {gpus:,} of the GPUs off {period_of(planned.epochs)}.", gpus=gpus)
+
+
+@power.sends("pass-on", signer=OPERATOR)
+@cluster_argument
+@click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="What the grid paid.")
+@start_option(required=True)
+async def pass_on(run: Run, cluster_id: int, usd6: int, from_epoch: int) -> None:
+    """Pass the grid's payment for a curtailment on to the cluster, once."""
+    from rackstream.features.power.reader import GRID_PAYMENT, Payment, announced_at
+
+    if not usd6:
+        raise click.UsageError("the grid's payment must be more than 0")
+    epochs = (await announced_at(run.platform, cluster_id, from_epoch)).epochs
+    await _pay(run, cluster_id, GRID_PAYMENT, Payment(epochs, usd6))
+
+
+@power.reads("curtailments")
+@cluster_argument
+async def curtailments(run: Run, cluster_id: int) -> None:
+    """List a cluster's curtailments, and what was passed on for them."""
+    from rackstream.features.power.reader import GRID_PAYMENT, read_curtailments, read_payments
+    from rackstream.features.power.schemas import CurtailmentJson
+    from rackstream.features.power.tables import curtailment_table
+
+    rows = []
+    for found in await read_curtailments(run.platform, cluster_id):
+        payments = await read_payments(run.platform, cluster_id, GRID_PAYMENT, found.epochs)
+        rows.append(
+            CurtailmentJson(
+                fromEpoch=found.epochs.start,
+                untilEpoch=found.epochs.stop,
+                gpus=found.gpus,
+                gridPaidUsd6=str(sum(payment.usd6 for payment in payments)),
+            )
+        )
+    nothing = f"Cluster {cluster_id} has no curtailments."
+    run.show(rows, curtailment_table(cluster_id, rows) if rows else nothing)
+
+
+async def _show_bill(
+    run: Run,
+    cluster_id: int,
+    *,
+    prices: Path,
+    zone: ZoneInfo | None,
+    unit: str | None,
+    usd_rate: int | None,
+    layout: Layout,
+    surcharge: int | None,
+    from_epoch: int | None,
+    until_epoch: int | None,
+    hourly: bool,
+) -> PowerBill:
+    from rackstream.features.power.price_columns import PriceFormat
+    from rackstream.features.power.price_file import read_prices
+    from rackstream.features.power.reader import REBATE, period_of, read_bill, read_payments
+    from rackstream.features.power.schemas import bill_json
+    from rackstream.features.power.tables import bill_table
+
+    file = read_prices(prices, PriceFormat(layout, unit, zone, usd_rate))
+    for note in file.notes:
+        run.warn(note)
+    epochs = range(from_epoch or file.epochs.start, until_epoch or file.epochs.stop)
+    found = await read_bill(run.platform, cluster_id, file, epochs, surcharge or 0)
+    payments = await read_payments(run.platform, cluster_id, REBATE, found.epochs)
+    lines = []
+    if left_out := len(epochs) - len(found.hours):
+        lines.append(f"Left out: {left_out:,} h without final figures.")
+    if found.rebate_usd6 < 0:
+        lines.append(
+            f"The operator is owed {price(-found.rebate_usd6)}. The cluster never pays more than"
+            " its tariff: settle these hours together with cheaper ones, or ask the trustee to"
+            " draw on the reserve."
+        )
+    else:
+        lines.append(f"The operator owes back {price(found.rebate_usd6)} for these hours.")
+    lines += [f"It has paid {price(p.usd6)} for the hours {period_of(p.epochs)}." for p in payments]
+    run.show(bill_json(found, payments), bill_table(cluster_id, found, is_hourly=hourly), *lines)
+    return found
+
+
+async def _pay(run: Run, cluster_id: int, purpose: str, payment: Payment) -> None:
+    from rackstream.features.power.plans import pay_once
+
+    plan = await pay_once(run.platform, run.address, cluster_id, purpose, payment)
+    await run.send(plan)
+    if plan.steps:
+        run.say(f"{price(payment.usd6)} paid to the cluster as income.", paidUsd6=str(payment.usd6))

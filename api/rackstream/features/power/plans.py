@@ -1,0 +1,121 @@
+"""Plans an operator's payments for electricity, and its curtailments."""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import Final
+
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import IncomeKind
+from rackstream.errors import Conflict, InvalidInput, NotAuthorised, OutOfRange
+from rackstream.features.leases.contract import Leases
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.reader.curtailments import Curtailment
+from rackstream.features.power.reader import (
+    Payment,
+    announced_at,
+    kilowatt_hours,
+    kwh_with_cooling,
+    period_of,
+    read_curtailments,
+    read_payments,
+)
+from rackstream.formatting import exact_dollars, price, utc
+from rackstream.types import EPOCH_SECONDS, Address, ClusterId, Epoch
+
+MAX_HOURS: Final = 7 * 24
+
+
+async def pay_once(
+    platform: Platform, sender: Address, cluster_id: int, purpose: str, payment: Payment
+) -> Plan:
+    """Pay the cluster for some hours, unless exactly this was paid before.
+
+    Raises NotAuthorised, or Conflict if another payment covers some of the hours.
+    """
+    await _require_operator(platform, sender, cluster_id)
+    epochs, usd6 = payment.epochs, payment.usd6
+    for paid in await read_payments(platform, cluster_id, purpose, epochs):
+        if paid == payment:
+            return Plan(note="Nothing sent: this was already paid.")
+        raise Conflict(
+            f"{exact_dollars(paid.usd6)} was already paid for the hours {period_of(paid.epochs)}:"
+            " leave them out with --start or --end, or pay a correction with"
+            " `rackstream income pay`",
+            value=usd6,
+        )
+    reference = f"{purpose} {epochs[0]}-{epochs[-1]}".encode().ljust(32, b"\0")
+    text = f"Pay cluster {cluster_id} {price(usd6)} for the hours {period_of(epochs)}."
+    waterfall = platform.waterfall
+    return Plan.of(
+        await platform.approval(sender, waterfall, usd6),
+        waterfall.step("receiveIncome", cluster_id, usd6, IncomeKind.OTHER, reference, text=text),
+    )
+
+
+async def curtail(
+    platform: Platform, sender: Address, cluster_id: int, planned: Curtailment
+) -> Plan:
+    """Announce a curtailment. With no GPUs, withdraw the one that has the same start.
+
+    Raises NotAuthorised, NotFound, InvalidInput or Conflict.
+    """
+    await _require_operator(platform, sender, cluster_id)
+    epochs, gpus = planned.epochs, planned.gpus
+    announced = await read_curtailments(platform, cluster_id)
+    if planned in announced:
+        return Plan(note="Nothing sent: this is already announced.")
+    earliest = await platform.now() // EPOCH_SECONDS + 1
+    if epochs.start < earliest:
+        raise InvalidInput(
+            "a curtailment is announced before its first hour: the earliest is"
+            f" {utc(earliest * EPOCH_SECONDS)}",
+            value=epochs.start,
+            limit=earliest,
+        )
+    if not 1 <= len(epochs) <= MAX_HOURS:
+        raise OutOfRange("the number of hours", epochs.stop - epochs.start, 1, MAX_HOURS)
+    if gpus:
+        for other in announced:
+            if other.overlaps(epochs) and other.epochs.start != epochs.start:
+                raise Conflict(f"another curtailment is announced {period_of(other.epochs)}")
+        terms = await _estimate(platform, ClusterId(cluster_id), planned)
+        text = f"Announce that {gpus:,} of the GPUs are off {period_of(epochs)}."
+    else:
+        withdrawn = await announced_at(platform, cluster_id, epochs.start)
+        terms, text = [], f"Withdraw the curtailment {period_of(withdrawn.epochs)}."
+    step = platform.get(Leases).step(
+        "announceCurtailment", cluster_id, epochs.start, epochs.stop, gpus, text=text
+    )
+    return Plan.of(step, terms=terms)
+
+
+async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailment) -> list[str]:
+    """The energy saved at full load, and the refunds if the dearest leases are the ones to stop."""
+    spec, _ = await platform.registry.spec_at(cluster_id, planned.epochs.start)
+    if planned.gpus > spec.gpu_count:
+        raise OutOfRange("the number of GPUs", planned.gpus, 0, spec.gpu_count)
+    kwh = kwh_with_cooling(planned.gpus * len(planned.epochs) * spec.gpu_max_power_watts, spec)
+    book = await LeaseReader(platform.client, platform.deployment).book()
+    leases = sorted(book.of_cluster(cluster_id), key=lambda lease: -lease.price_usd6_per_gpu_hour)
+    refunds = 0
+    for epoch in planned.epochs:
+        left = planned.gpus
+        for lease in leases:
+            stopped = min(left, lease.gpus) if lease.covers(Epoch(epoch)) else 0
+            refunds += stopped * lease.price_usd6_per_gpu_hour
+            left -= stopped
+    return [
+        f"At full load, this saves {kilowatt_hours(kwh)} kWh.",
+        f"Lessees get back up to {price(refunds)}, which a grid price of"
+        f" {price(ceil(refunds / kwh))} a kWh covers."
+        if refunds
+        else "No GPU is leased in these hours.",
+    ]
+
+
+async def _require_operator(platform: Platform, account: Address, cluster_id: int) -> None:
+    await platform.cluster(cluster_id)
+    if not await platform.authority.is_operator(account, cluster_id):
+        raise NotAuthorised(f"{account} is not an operator of cluster {cluster_id}", value=account)

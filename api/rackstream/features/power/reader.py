@@ -1,0 +1,154 @@
+"""Compares what a cluster was charged for energy with what the supplier charged the operator."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from fractions import Fraction
+from math import ceil, floor
+from typing import Final
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterSpec
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.errors import NotFound
+from rackstream.features.leases.reader.curtailments import Curtailment, CurtailmentReader
+from rackstream.features.power.price_file import PowerPrices
+from rackstream.formatting import utc
+from rackstream.types import BPS, EPOCH_SECONDS
+
+REBATE: Final = "power"
+GRID_PAYMENT: Final = "curtailment"
+"""These words begin the reference of a payment. The first and the last epoch follow."""
+
+
+@dataclass(frozen=True, slots=True)
+class PricedHour:
+    """An hour's energy with cooling, and its two prices in 10⁻⁶ dollars a kWh."""
+
+    epoch: int
+    kwh: Fraction
+    tariff: int
+    price: Fraction
+
+
+@dataclass(frozen=True, slots=True)
+class PowerBill:
+    """Consecutive hours. Only the totals are rounded, both in the cluster's favour."""
+
+    hours: tuple[PricedHour, ...]
+
+    @property
+    def epochs(self) -> range:
+        return range(self.hours[0].epoch, self.hours[-1].epoch + 1)
+
+    @property
+    def kwh(self) -> Fraction:
+        return Fraction(sum(hour.kwh for hour in self.hours))
+
+    @property
+    def charged_up_usd6(self) -> int:
+        """At the registered tariff."""
+        return ceil(sum(hour.kwh * hour.tariff for hour in self.hours))
+
+    @property
+    def cost_down_usd6(self) -> int:
+        """At the supplier's prices."""
+        return floor(sum(hour.kwh * hour.price for hour in self.hours))
+
+    @property
+    def rebate_usd6(self) -> int:
+        """What the operator owes back; negative if the tariff did not cover the cost."""
+        return self.charged_up_usd6 - self.cost_down_usd6
+
+
+@dataclass(frozen=True, slots=True)
+class Payment:
+    """What an operator paid its cluster for these hours."""
+
+    epochs: range
+    usd6: int
+
+
+def period_of(epochs: range) -> str:
+    """Hours in words."""
+    return f"from {utc(epochs.start * EPOCH_SECONDS)} to {utc(epochs.stop * EPOCH_SECONDS)}"
+
+
+def kilowatt_hours(kwh: Fraction) -> str:
+    """With three decimals, rounded down."""
+    whole, part = divmod(int(kwh * 1_000), 1_000)
+    return f"{whole:,}.{part:03d}"
+
+
+def kwh_with_cooling(energy_wh: int, spec: ClusterSpec) -> Fraction:
+    """What the building draws when the GPUs draw `energy_wh`."""
+    return Fraction(energy_wh * spec.pue_bps, 1_000 * BPS)
+
+
+async def read_bill(
+    platform: Platform, cluster_id: int, prices: PowerPrices, epochs: range, surcharge_usd6: int
+) -> PowerBill:
+    """The bill of those of `epochs` that are final. The surcharge is added to each kWh's price.
+
+    Raises UnknownCluster, NotFound if no hour is final, TableRefused if one has no price.
+    """
+    await platform.cluster(cluster_id)
+    metered_wh: dict[int, int] = {}
+    async for event in platform.oracle.newest_first(
+        ["FiguresFinal"], from_block=platform.block_of("MetricsOracle"), first_indexed=cluster_id
+    ):
+        epoch = event.fields["epoch"]
+        if epoch < epochs.start:
+            break
+        if epoch in epochs:
+            metered_wh[epoch] = ClusterFigures.unpack(event.fields["figures"]).energy_wh
+    if not metered_wh:
+        raise NotFound(f"cluster {cluster_id} has no final hour {period_of(epochs)}")
+    hourly = prices.hourly(range(min(metered_wh), max(metered_wh) + 1))
+    hours, spec_from = [], epochs.stop
+    for epoch, energy_wh in metered_wh.items():
+        if epoch < spec_from:
+            spec, spec_from = await platform.registry.spec_at(cluster_id, epoch)
+        kwh = kwh_with_cooling(min(energy_wh, spec.gpu_count * spec.gpu_max_power_watts), spec)
+        price = hourly[epoch] + surcharge_usd6
+        hours.append(PricedHour(epoch, kwh, spec.tariff_usd6_per_kwh, price))
+    return PowerBill(tuple(reversed(hours)))
+
+
+async def read_payments(
+    platform: Platform, cluster_id: int, purpose: str, epochs: range
+) -> list[Payment]:
+    """The operators' payments for any of these hours, newest first.
+
+    Payments of others do not count: anybody can pay a cent with any reference.
+    """
+    payments = []
+    async for event in platform.waterfall.newest_first(
+        ["IncomeReceived"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
+    ):
+        found = re.fullmatch(rb"%b (\d+)-(\d+)\0*" % purpose.encode(), event.fields["ref"])
+        paid = range(int(found[1]), int(found[2]) + 1) if found else range(0)
+        overlaps = paid.start < epochs.stop and epochs.start < paid.stop
+        if overlaps and await platform.authority.is_operator(event.fields["payer"], cluster_id):
+            payments.append(Payment(paid, event.fields["amountUsd6"]))
+    return payments
+
+
+async def read_curtailments(platform: Platform, cluster_id: int) -> list[Curtailment]:
+    """A cluster's announcements, earliest first. Raises UnknownCluster."""
+    await platform.cluster(cluster_id)
+    reader = CurtailmentReader(platform.client, platform.deployment)
+    return await reader.read(cluster_id, (await platform.client.block()).number)
+
+
+async def announced_at(platform: Platform, cluster_id: int, first_epoch: int) -> Curtailment:
+    """The curtailment that begins with this hour. Raises NotFound."""
+    for curtailment in await read_curtailments(platform, cluster_id):
+        if curtailment.epochs.start == first_epoch:
+            return curtailment
+    raise NotFound(
+        f"cluster {cluster_id} has no curtailment from {utc(first_epoch * EPOCH_SECONDS)}:"
+        f" `rackstream power curtailments {cluster_id}` lists them",
+        value=first_epoch,
+    )
