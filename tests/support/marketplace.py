@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import io
 import shlex
-from contextlib import redirect_stdout
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import astuple, dataclass, replace
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.cli.legacy.run import old_command
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import roll_out
 from rackstream.deployment.system import deploy_share
@@ -57,13 +58,15 @@ class Marketplace:
         if account is not None:
             number = [one.address for one in accounts.test_accounts].index(account.address)
             arguments += ["--account", f"TEST::{number}", "--yes"]
-        command = import_module(f"rackstream.operations.commands.{name}").cli
+        command = old_command(name)
         # Without --network: ape is connected already.
         options = [one for one in command.params if one.name != "network"]
-        with redirect_stdout(io.StringIO()) as output:
-            click.Command(name, params=options, callback=command.callback).main(
-                [*arguments, "--deployments", str(self.folder)], standalone_mode=False
-            )
+        main = click.Command(name, params=options, callback=command.callback).main
+        arguments += ["--deployments", str(self.folder)]
+        output = io.StringIO()
+        # A command has its own event loop, and the test may have one too.
+        with redirect_stdout(output), redirect_stderr(output), ThreadPoolExecutor() as thread:
+            thread.submit(main, arguments, standalone_mode=False).result()
         return " ".join(output.getvalue().replace("│", " ").split())
 
     def post(self, maker: AccountAPI, **changes: Any) -> tuple[str, tuple[Any, ...]]:

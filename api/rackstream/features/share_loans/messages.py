@@ -131,7 +131,7 @@ def _not_the_holder(f: Mapping[str, Any]) -> str:
 def not_attested(wallet: str) -> str:
     return (
         f"Your loan wallet {wallet} is not attested as yours, or no longer. Ask your KYC provider"
-        " to admit it (`rackstream run share_loan --admit`)."
+        " to admit it."
     )
 
 

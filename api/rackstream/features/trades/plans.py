@@ -73,8 +73,8 @@ class TradePlanner:
         market = share_market_in(client, deployment)
         if market is None:
             raise NotFound(
-                f"Chain {deployment.chain_id} has no market for shares. `rackstream run deploy`"
-                " adds it, signed by any account."
+                f"Chain {deployment.chain_id} has no market for shares."
+                " `rackstream platform deploy` adds it, signed by any account."
             )
         self.market: ShareMarket = market
         self._client = client

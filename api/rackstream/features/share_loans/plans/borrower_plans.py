@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import NEXT_BLOCK, Plan
+from rackstream.errors import NotFound
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
@@ -59,6 +60,10 @@ async def _plan_borrowing(
     units: int | None,
 ) -> Plan:
     terms = offer.terms
+    if 0 < offer.left_usd6 < amount_usd6 and not offer.is_cancelled:
+        raise ShareLoanRefused(
+            f"The offer has {price(offer.left_usd6)} left.", limit=offer.left_usd6
+        )
     # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
     await desk.simulate("borrow", *probe, until=_TOO_MANY_SHARES)
@@ -220,3 +225,26 @@ async def plan_price(
         if price_usd6 < position.floor_usd6:
             text += f" To protect the lender, they pay at least {price(position.floor_usd6)} now."
     return await desk.plan(text, "setPrice", *loan, price_usd6, until)
+
+
+async def wallet_attestation(
+    desk: ShareLoanDesk, loan: ShareLoanId
+) -> tuple[Address, dict[str, Any] | None]:
+    """A loan wallet, and a copy of the borrower's attestation for it; None if it has that already.
+
+    Raises NotFound unless the borrower, or its replacement, is attested now.
+    """
+    identity = desk.identity
+    wallet, holder = await desk.contract.wallet_of(loan), await desk.contract.holder_of(loan)
+    if holder is None or not await identity.can_receive(holder):
+        raise NotFound(
+            f"{loan.borrower} is frozen or has no valid attestation", value=loan.borrower
+        )
+    own = await identity.read("attestationOf", holder)
+    known = await identity.read("attestationOf", wallet)
+    if known._replace(
+        wallet=own.wallet, issuedAt=own.issuedAt
+    ) == own and await identity.can_receive(wallet):
+        return wallet, None
+    issued_at = (await identity.client.block()).time
+    return wallet, dict(own._asdict(), wallet=wallet, issuedAt=issued_at)

@@ -13,7 +13,8 @@ from rackstream.deployment.network import simulate
 from rackstream.errors import ContractReverted
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import TradeRefused
-from rackstream.operations.trading.trader import Trader
+from rackstream.features.trades.plans import TradePlanner
+from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario
 
@@ -23,6 +24,14 @@ SELL = "trade --cluster 1 --sell 400 --price 30.40"
 @pytest.fixture(scope="module")
 def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
     return open_marketplace(request, scenario)
+
+
+def _plan_take(place, account, offer, units=None):
+    return place.record.read(
+        lambda platform: TradePlanner(platform.client, platform.deployment).take(
+            account.address, offer, units
+        )
+    )
 
 
 def _id(said: str) -> str:
@@ -45,11 +54,13 @@ def test_trade__post_take_cancel__moves_shares_and_dollars_once(place: Marketpla
     listed = place.run("trade --cluster 1")
     assert f"{offer} sells 150 $30.40" in listed
     assert listed.count("125 $30.40 $3,800.00") == 2
-    with pytest.raises(TradeRefused, match="Only its maker"):
+    with pytest.raises(click.ClickException, match="Only its maker"):
         place.run(f"trade --cancel {offer}", ben)
     place.run(f"trade --cancel {offer}", ada)
     assert "no open offers" in place.run("trade --cluster 1")
-    with pytest.raises(TradeRefused, match=r"or cancelled\. You have already traded 250 shares"):
+    with pytest.raises(
+        click.ClickException, match=r"or cancelled\. You have already traded 250 shares"
+    ):
         place.run(take, ben)
 
 
@@ -101,7 +112,7 @@ def test_plan_take__refused__names_the_nearest_quantities_that_the_contract_acce
     offer_id, offer = place.post(getattr(place, maker), **terms)
     account = getattr(place, taker)
     with pytest.raises(TradeRefused, match=words) as refusal:
-        Trader(place.record, account).plan_take(offer_id, asked * SHARE)
+        _plan_take(place, account, offer_id, asked * SHARE)
 
     assert refusal.value.limit == passing
     place.approve_all(account)
@@ -120,7 +131,7 @@ def test_plan_take__as_circumstances_change__names_each_obstacle(place: Marketpl
 
     def reason(account: str = "ben") -> str:
         with pytest.raises(TradeRefused) as refusal:
-            Trader(place.record, getattr(place, account)).plan_take(offer)
+            _plan_take(place, getattr(place, account), offer)
         return refusal.value.message
 
     assert "yourself" in reason("ada")
@@ -160,6 +171,21 @@ def test_trade__bad_request__is_refused_before_anything_is_sent(
     place: Marketplace, account: str, options: str, words: str
 ) -> None:
     before = chain.blocks.height
-    with pytest.raises((TradeRefused, click.UsageError), match=words):
+    with pytest.raises(click.ClickException, match=words):
         place.run(f"trade {options}", getattr(place, account))
     assert chain.blocks.height == before
+
+
+def test_trade__new_spelling__sells_buys_lists_and_cancels(place):
+    terminal = Terminal(place.folder)
+    offer = terminal.json("trade sell 1 --shares 400 --price 30.40", place.ada)["offerId"]
+    bid = terminal.json("trade buy 1 --shares 100 --price 29", place.cy)["offerId"]
+    assert "--again" in terminal.refused("trade sell 1 --shares 400 --price 30.40", place.ada)
+    taken = terminal.json(f"trade take {offer} --shares 125", place.ben)
+    assert "is cancelled" in terminal.ok(f"trade cancel {bid}", place.cy)
+
+    listed = terminal.json("trade list 1")
+    assert [(row["offerId"], row["leftUnits"]) for row in listed["offers"]] == [
+        (offer, str(275 * SHARE))
+    ]
+    assert taken["amountUsd6"] == listed["trades"][0]["amountUsd6"] == str(3_800 * USD)

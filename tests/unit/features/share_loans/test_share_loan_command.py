@@ -10,12 +10,13 @@ from ape import chain
 
 from rackstream.chain import roles
 from rackstream.deployment.network import simulate
-from rackstream.errors import ContractReverted, NotFound, UnknownCluster
+from rackstream.errors import ContractReverted
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
+from rackstream.features.share_loans.plans.desk import ShareLoanDesk
 from rackstream.formatting import price
-from rackstream.operations.trading.loan_party import ShareLoanParty
+from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS
 from tests.support.revenue import REF
 from tests.support.scenario import SHARE, USD
@@ -29,6 +30,11 @@ from tests.support.share_loans import (
     post_loan_offer,
     stream_income,
 )
+
+
+async def _purchase(platform, buyer, loan, units):
+    desk = await ShareLoanDesk.open(platform.client, platform.deployment, buyer)
+    return await plan_purchase(desk, loan, units)
 
 
 def _auction(place, lowerings):
@@ -48,7 +54,7 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(place):
     assert place.share.allowance(ada, loans) == 0
     with pytest.raises(click.ClickException, match=f"already posted this as offer {offer}"):
         place.run(OFFER, mira)
-    with pytest.raises(ShareLoanRefused, match=r"already borrowed \$7,500.00"):
+    with pytest.raises(click.ClickException, match=r"already borrowed \$7,500.00"):
         place.run(f"share_loan --borrow {offer} --dollars 7500", ada)
     listed = place.run("share_loan --cluster 1")
     assert f"{offer} $12,500.00 $15.00 11.00 %" in listed
@@ -72,17 +78,17 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(place):
     interest = coin.balanceOf(mira) - FUNDS
     assert coin.balanceOf(ada) == 100 * USD + earned - interest
     assert f"interest paid {price(interest)} principal repaid $7,500.00" in place.run(of_ada(place))
-    with pytest.raises(ShareLoanRefused, match="Nothing is owed"):
+    with pytest.raises(click.ClickException, match="Nothing is owed"):
         place.run(repay, ada)
 
 
 def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(place):
     lend_to_ada(place)
     assert "Cancel your offer" in place.run(of_ada(place, "--call"), place.mira)
-    with pytest.raises(ShareLoanRefused, match=r"No shares .* The loan is called"):
+    with pytest.raises(click.ClickException, match=r"No shares .* The loan is called"):
         place.run(of_ada(place, "--buy 100"), place.ben)
     pass_days(7)
-    with pytest.raises(ShareLoanRefused, match="can be lowered from"):
+    with pytest.raises(click.ClickException, match="can be lowered from"):
         place.run(of_ada(place, "--lower"), place.ben)
     for _ in range(5):
         pass_days(1)
@@ -116,7 +122,7 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
     account, loans = getattr(place, buyer), loans_of(place)
     loan = ShareLoanId(1, place.ada.address)
     with pytest.raises(ShareLoanRefused, match=words) as refusal:
-        ShareLoanParty(place.record, account).ask(lambda d: plan_purchase(d, loan, asked * SHARE))
+        place.record.send(account, _purchase, loan, asked * SHARE)
 
     assert refusal.value.limit == passing
     place.coin.approve(loans, FUNDS, sender=account)
@@ -131,10 +137,13 @@ def test_plan_purchase__refused__names_the_nearest_quantities_that_the_contract_
 
 def test_buy__price_at_its_floor__passes_although_interest_raises_it(place):
     _auction(place, 9)
-    party = ShareLoanParty(place.record, place.ben)
-    plan = party.ask(lambda d: plan_purchase(d, ShareLoanId(1, place.ada.address), 500 * SHARE))
+    loan = ShareLoanId(1, place.ada.address)
+    plan = place.record.read(
+        lambda platform: _purchase(platform, place.ben.address, loan, 500 * SHARE)
+    )
     pass_days(0.5)
-    party.send(plan)
+    for step in plan.steps:
+        place.ben.transfer(step.to, 0, data=step.data)
     assert loans_of(place).debtUsd6(1, place.ada) == 0
 
 
@@ -144,10 +153,13 @@ def test_buy__more_than_is_for_sale_without_a_least_holding__leaves_no_debt(plac
         place.share, no_limits, sender=place.scenario.issuer
     )
     _auction(place, 5)
-    party = ShareLoanParty(place.record, place.ben)
-    plan = party.ask(lambda d: plan_purchase(d, ShareLoanId(1, place.ada.address), 500 * SHARE))
+    loan = ShareLoanId(1, place.ada.address)
+    plan = place.record.read(
+        lambda platform: _purchase(platform, place.ben.address, loan, 500 * SHARE)
+    )
     pass_days(0.5)
-    party.send(plan)
+    for step in plan.steps:
+        place.ben.transfer(step.to, 0, data=step.data)
     assert loans_of(place).debtUsd6(1, place.ada) == 0
     assert 255 * SHARE < place.share.balanceOf(place.ben) < 256 * SHARE
 
@@ -156,7 +168,7 @@ def test_borrow__from_a_cheaper_offer__repays_the_first_lender_and_ends_its_call
     lend_to_ada(place)
     place.run(of_ada(place, "--call"), place.mira)
     cheaper = post_loan_offer(place, OFFER.replace("1100", "800"), place.ben)
-    with pytest.raises(ShareLoanRefused, match="must repay your present one"):
+    with pytest.raises(click.ClickException, match="must repay your present one"):
         place.run(f"share_loan --borrow {cheaper} --dollars 7000", place.ada)
 
     said = place.run(f"share_loan --borrow {cheaper} --dollars 9000", place.ada)
@@ -171,7 +183,7 @@ def test_borrow__as_circumstances_change__names_each_obstacle(place):
 
     def reason(options="--dollars 7500", account=place.ada):
         before = chain.blocks.height
-        with pytest.raises(ShareLoanRefused) as refusal:
+        with pytest.raises(click.ClickException) as refusal:
             place.run(f"share_loan --borrow {offer} {options}", account)
         assert chain.blocks.height == before
         return refusal.value.message
@@ -223,14 +235,16 @@ def test_price__below_the_floor__says_what_buyers_pay_and_can_be_withdrawn(place
     place.run("share_loan --cluster 1 --price 31", place.ada)
     assert "at $31.00 each, $3,100.00" in place.run(of_ada(place, "--buy 100"), place.ben)
     place.run("share_loan --cluster 1 --price 0", place.ada)
-    with pytest.raises(ShareLoanRefused, match="No shares of this loan are for sale"):
+    with pytest.raises(click.ClickException, match="No shares of this loan are for sale"):
         place.run(of_ada(place, "--buy 100"), place.cy)
 
 
 def test_assign__by_the_lender__lets_the_new_one_call_and_forgive(place):
     lend_to_ada(place)
     place.run(of_ada(place, f"--assign {place.cy.address}"), place.mira)
-    with pytest.raises(ShareLoanRefused, match=f"Only the lender can do this: {place.cy.address}"):
+    with pytest.raises(
+        click.ClickException, match=f"Only the lender can do this: {place.cy.address}"
+    ):
         place.run(of_ada(place, "--call"), place.mira)
     place.run(of_ada(place, "--call"), place.cy)
     assert "withdrew the call" in place.run(of_ada(place, "--withdraw-call"), place.cy)
@@ -245,7 +259,7 @@ def test_share_loan__more_than_half_the_debt_twice__needs_again(place, action, a
     lend_to_ada(place)
     line = of_ada(place, f"--{action} --dollars 5000")
     place.run(line, getattr(place, account))
-    with pytest.raises((click.ClickException, ShareLoanRefused), match=r"\$5,000.00 were already"):
+    with pytest.raises(click.ClickException, match=r"\$5,000.00 were already"):
         place.run(line, getattr(place, account))
     assert loans_of(place).debtUsd6(1, place.ada) > 2_500 * USD
 
@@ -288,7 +302,7 @@ def test_repay__lender_is_blocked__keeps_its_money_until_it_is_not(place):
     place.coin.blacklist(place.mira, sender=deployer)
     said = place.run("share_loan --cluster 1 --repay --dollars 500", place.ada)
     assert "$500.00 are kept" in said
-    with pytest.raises(ShareLoanRefused, match="blocked"):
+    with pytest.raises(click.ClickException, match="blocked"):
         place.run(pay, place.ben)
     place.coin.unBlacklist(place.mira, sender=deployer)
     place.run(pay, place.ben)
@@ -309,7 +323,7 @@ def test_collect__cluster_is_retired_and_sold__pays_the_lender_first(place):
     interest = place.coin.balanceOf(place.mira) - FUNDS
     assert 0 < interest < USD
     assert place.coin.balanceOf(place.ada) == 12_000 * USD - interest
-    with pytest.raises(ShareLoanRefused, match="books are closed"):
+    with pytest.raises(click.ClickException, match="books are closed"):
         place.run(of_ada(place, "--release"), place.ada)
 
 
@@ -317,7 +331,7 @@ def test_admit__twice_or_for_a_stranger__attests_once(place):
     admit_wallet(place)
     provider = place.scenario.kyc_provider
     assert "was already admitted" in place.run(of_ada(place, "--admit"), provider)
-    with pytest.raises(NotFound, match="no valid attestation"):
+    with pytest.raises(click.ClickException, match="no valid attestation"):
         place.run(f"share_loan --cluster 1 --admit --borrower {place.mira.address}", provider)
 
 
@@ -339,6 +353,21 @@ def test_admit__twice_or_for_a_stranger__attests_once(place):
 )
 def test_share_loan__bad_request__is_refused_before_anything_is_sent(place, options, words):
     before = chain.blocks.height
-    with pytest.raises((ShareLoanRefused, UnknownCluster, click.UsageError), match=words):
+    with pytest.raises(click.ClickException, match=words):
         place.run(options, place.mira)
     assert chain.blocks.height == before
+
+
+def test_share_loan__new_spelling__lends_lists_and_repays(place):
+    terminal, ada = Terminal(place.folder), place.ada
+    terms = "--dollars 20000 --limit 15 --rate-bps 1100 --notice-days 7"
+    offer = terminal.json(f"share-loan offer 1 {terms}", place.mira)["offerId"]
+    assert terminal.json("share-loan view 1", ada)["isAttested"] is False
+    terminal.ok(f"share-loan admit 1 --borrower {ada.address}", place.scenario.kyc_provider)
+    terminal.ok(f"share-loan borrow {offer} --dollars 7500", ada)
+
+    assert terminal.json("share-loan view 1", ada)["borrowedUsd6"] == str(7_500 * USD)
+    assert terminal.json("share-loan list 1")["offers"][0]["leftUsd6"] == str(12_500 * USD)
+    assert "requires --to" in terminal.refused("share-loan release 1 --shares 1", ada)
+    place.scenario.give_usd(ada, USD)
+    assert "600 shares were released" in terminal.ok("share-loan repay 1", ada)

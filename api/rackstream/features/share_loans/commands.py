@@ -1,0 +1,366 @@
+"""`rackstream share-loan`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    SixDecimals,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.share_loans.contract import ShareLoanId
+    from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+share_loan = Noun("share-loan", "Borrow or lend against shares.")
+
+_borrower_option = click.option("--borrower", type=Wallet(), required=True, help="Whose loan.")
+_own_option = click.option("--borrower", type=Wallet(), help="Whose loan. Default: your own.")
+_hours_option = click.option(
+    "--hours",
+    type=click.IntRange(1, 720),
+    default=24,
+    show_default=True,
+    help="How long it is open.",
+)
+
+
+@share_loan.reads("list")
+@cluster_argument
+async def list_loans(run: Run, cluster_id: int) -> None:
+    """List the offers and the open loans against a cluster's shares."""
+    from rackstream.chain.contracts import ZERO_ADDRESS
+    from rackstream.features.share_loans import schemas, tables
+    from rackstream.types import ClusterId
+
+    await run.platform.cluster(cluster_id)
+    desk = await _open(run, ZERO_ADDRESS)
+    reader, book = desk.reader, desk.book
+    offers = [
+        funded
+        for funded in await reader.offers(book, desk.moment)
+        if funded.offer.terms.cluster_id == cluster_id
+    ]
+    loans = [
+        loan for loan in book.loans.values() if loan.is_open and loan.id.cluster_id == cluster_id
+    ]
+    positions = await reader.positions(loans, desk.moment)
+    value = await reader.values.read(ClusterId(cluster_id), await run.platform.client.block())
+    run.show(
+        {
+            "offers": [schemas.listed_offer(offer) for offer in offers],
+            "shareLoans": [schemas.listed_loan(position) for position in positions],
+        },
+        tables.offers_table(cluster_id, offers)
+        if offers
+        else f"Cluster {cluster_id} has no offers of loans.",
+        tables.loans_table(cluster_id, positions)
+        if loans
+        else f"Cluster {cluster_id} has no open loans.",
+        *([tables.value_table(value)] if value else ()),
+    )
+
+
+@share_loan.reads("view", has_account=True)
+@cluster_argument
+@_own_option
+async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
+    """Show a borrower's loan and its latest events."""
+    from rackstream.features.share_loans import schemas, tables
+
+    desk = await _open(run, borrower or run.address)
+    loan = await desk.loan_id(cluster_id)
+    if loan in desk.book.loans:
+        position = await desk.position(loan)
+        run.show(
+            schemas.listed_loan(position),
+            tables.loan_table(position),
+            tables.history_table(position),
+        )
+        return
+    wallet = await desk.contract.wallet_of(loan)
+    is_attested = await desk.identity.can_receive(wallet)
+    run.show(
+        {"borrower": loan.borrower, "wallet": wallet, "isAttested": is_attested, "phase": None},
+        f"{loan.borrower} has no loan in cluster {cluster_id}.",
+        f"Its loan wallet {wallet} {'is' if is_attested else 'is not'} attested.",
+    )
+
+
+@share_loan.sends("offer", signer="the lender")
+@cluster_argument
+@click.option("--dollars", type=SixDecimals(), required=True, help="For all borrowers together.")
+@click.option(
+    "--limit", type=SixDecimals(), required=True, help="The most that you lend on a share."
+)
+@click.option(
+    "--rate-bps",
+    type=click.IntRange(0, 10_000),
+    required=True,
+    help="Interest a year: 1100 is 11 %.",
+)
+@click.option(
+    "--notice-days", type=click.IntRange(7, 90), required=True, help="Time to repay after a call."
+)
+@click.option("--min-dollars", type=SixDecimals(), help="The smallest loan that you accept.")
+@click.option("--borrower", type=Wallet(), help="The only account that may borrow.")
+@_hours_option
+@again_option
+async def post_offer(
+    run: Run,
+    cluster_id: int,
+    dollars: int,
+    limit: int,
+    rate_bps: int,
+    notice_days: int,
+    min_dollars: int | None,
+    borrower: Address | None,
+    hours: int,
+    again: bool,
+) -> None:
+    """Offer to lend. Your dollars stay in your wallet until somebody borrows them."""
+    from rackstream.features.share_loans.plans.lender_plans import LoanOfferDraft, plan_offer
+
+    draft = LoanOfferDraft(
+        cluster_id, dollars, limit, rate_bps, notice_days, hours, min_dollars or 0, borrower
+    )
+    await _send(run, await plan_offer(await _open(run, run.address), draft), again)
+
+
+@share_loan.sends("cancel", signer="the lender")
+@click.argument("offer")
+async def cancel(run: Run, offer: str) -> None:
+    """Withdraw what is left of your offer."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_cancel
+
+    await _send(run, await plan_cancel(await _open(run, run.address), offer))
+
+
+@share_loan.sends("admit", signer="a KYC provider")
+@cluster_argument
+@_borrower_option
+async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
+    """Attest a borrower's loan wallet like the borrower's own, until the same day."""
+    from rackstream.chain.plan import Plan
+    from rackstream.features.share_loans.plans.borrower_plans import wallet_attestation
+    from rackstream.features.shares.contract import attestation_message
+
+    wallet, attestation = await wallet_attestation(*await _loan(run, cluster_id, borrower))
+    if attestation is not None:
+        identity, text = run.platform.identity, f"Admit the loan wallet {wallet} of {borrower}."
+        message = attestation_message(run.platform.chain_id, identity.address, attestation)
+        signature = run.sign(message, text)
+        await run.send(
+            Plan.of(identity.step("attest", attestation, run.address, signature, text=text))
+        )
+    state = "is admitted" if attestation else "was already admitted"
+    run.say(f"The loan wallet {wallet} of {borrower} {state}.", wallet=wallet)
+
+
+@share_loan.sends("borrow", signer="the borrower")
+@click.argument("offer")
+@click.option("--dollars", type=SixDecimals(), required=True, help="How much to borrow.")
+@click.option("--shares", type=SixDecimals(), help="Collateral to add. Default: the fewest needed.")
+@click.option("--borrower", type=Wallet(), help="A lost wallet that yours has replaced.")
+@again_option
+async def borrow(
+    run: Run, offer: str, dollars: int, shares: int | None, borrower: Address | None, again: bool
+) -> None:
+    """Borrow from an offer. Your shares move to a loan wallet, and their income repays the loan."""
+    from rackstream.features.share_loans.plans.borrower_plans import plan_borrowing
+
+    desk = await _open(run, run.address)
+    await _send(run, await plan_borrowing(desk, offer, dollars, shares, borrower), again)
+
+
+@share_loan.sends("repay", signer="anybody but the lender")
+@cluster_argument
+@_own_option
+@click.option("--dollars", type=SixDecimals(), help="How much to repay. Default: all.")
+@again_option
+async def repay(
+    run: Run, cluster_id: int, borrower: Address | None, dollars: int | None, again: bool
+) -> None:
+    """Repay a loan. After the last payment, its shares are released."""
+    from rackstream.features.share_loans.messages import ShareLoanRefused
+    from rackstream.features.share_loans.plans.borrower_plans import plan_release, plan_repayment
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    if not await _send(run, await plan_repayment(desk, loan, dollars), again):
+        return
+    # A transaction of its own, so that no obstacle to it can delay the repayment.
+    try:
+        plan = await plan_release(desk, loan)
+    except ShareLoanRefused as refusal:
+        run.say(f"No shares were released. {refusal.message}")
+    else:
+        await _send(run, plan)
+
+
+@share_loan.sends("release", signer="anybody; with --to, the borrower")
+@cluster_argument
+@_own_option
+@click.option("--to", type=Wallet(), help="Send the shares to this investor instead.")
+@click.option("--shares", type=SixDecimals(), help="With --to: how many. Default: all.")
+@again_option
+async def release(
+    run: Run,
+    cluster_id: int,
+    borrower: Address | None,
+    to: Address | None,
+    shares: int | None,
+    again: bool,
+) -> None:
+    """Return the shares of a repaid loan."""
+    from rackstream.features.share_loans.plans.borrower_plans import plan_release, plan_release_to
+
+    if to is None and shares is not None:
+        raise click.UsageError("--shares requires --to")
+    desk, loan = await _loan(run, cluster_id, borrower)
+    plan = plan_release(desk, loan) if to is None else plan_release_to(desk, loan, to, shares)
+    await _send(run, await plan, again)
+
+
+@share_loan.sends("set-price", signer="the borrower")
+@cluster_argument
+@_own_option
+@click.option("--price", type=SixDecimals(), required=True, help="Dollars a share; 0 withdraws it.")
+@_hours_option
+async def set_price(
+    run: Run, cluster_id: int, borrower: Address | None, price: int, hours: int
+) -> None:
+    """Offer collateral for sale, to repay the loan."""
+    from rackstream.features.share_loans.plans.borrower_plans import plan_price
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_price(desk, loan, price, hours))
+
+
+@share_loan.sends("collect", signer="anybody")
+@cluster_argument
+@_own_option
+async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
+    """Repay a loan with its shares' income."""
+    from rackstream.features.share_loans.plans.borrower_plans import plan_collection
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_collection(desk, loan))
+
+
+@share_loan.sends("call", signer="the lender")
+@cluster_argument
+@_borrower_option
+async def call(run: Run, cluster_id: int, borrower: Address) -> None:
+    """Give notice. Unless the loan is repaid in time, its shares are auctioned."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_call
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_call(desk, loan))
+
+
+@share_loan.sends("cancel-call", signer="the lender")
+@cluster_argument
+@_borrower_option
+async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
+    """End the notice or the auction."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_call_withdrawal
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_call_withdrawal(desk, loan))
+
+
+@share_loan.sends("forgive", signer="the lender")
+@cluster_argument
+@_borrower_option
+@click.option("--dollars", type=SixDecimals(), help="How much. Default: all.")
+@again_option
+async def forgive(
+    run: Run, cluster_id: int, borrower: Address, dollars: int | None, again: bool
+) -> None:
+    """Forgive debt."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_forgiveness
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_forgiveness(desk, loan, dollars), again)
+
+
+@share_loan.sends("assign", signer="the lender")
+@cluster_argument
+@_borrower_option
+@click.option("--to", type=Wallet(), required=True, help="The new lender.")
+async def assign(run: Run, cluster_id: int, borrower: Address, to: Address) -> None:
+    """Give a loan to another lender."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_assignment
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_assignment(desk, loan, to))
+
+
+@share_loan.sends("lower-price", signer="anybody")
+@cluster_argument
+@_borrower_option
+async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
+    """Take a fifth off an auction's price."""
+    from rackstream.features.share_loans.plans.buyer_plans import plan_lowering
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_lowering(desk, loan))
+
+
+@share_loan.sends("buy", signer="the buyer")
+@cluster_argument
+@_borrower_option
+@click.option("--shares", type=SixDecimals(), required=True, help="How many.")
+@again_option
+async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: bool) -> None:
+    """Buy a loan's shares at their present price."""
+    from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
+
+    desk, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_purchase(desk, loan, shares), again)
+
+
+@share_loan.sends("pay-lender", signer="anybody")
+@click.argument("lender", type=Wallet())
+async def pay_lender(run: Run, lender: Address) -> None:
+    """Pay a lender the repayments that the stablecoin refused before."""
+    from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
+
+    await _send(run, await plan_owed_payment(await _open(run, run.address), lender))
+
+
+async def _open(run: Run, account: Address) -> ShareLoanDesk:
+    from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+
+    return await ShareLoanDesk.open(run.platform.client, run.platform.deployment, account)
+
+
+async def _loan(
+    run: Run, cluster_id: int, borrower: Address | None
+) -> tuple[ShareLoanDesk, ShareLoanId]:
+    desk = await _open(run, run.address)
+    return desk, await desk.loan_id(cluster_id, borrower)
+
+
+async def _send(run: Run, plan: Plan, again: bool = False) -> bool:
+    """Returns whether the transaction ended a loan."""
+    from rackstream.features.share_loans.messages import describe_outcome
+
+    events = (await run.send(plan, again=again)).events(run.platform.contract("ShareLoans"))
+    fields = {
+        name: event.fields[name]
+        for event in events
+        for name in ("offerId", "debtUsd6")
+        if name in event.fields
+    }
+    run.say(describe_outcome(events), **fields)
+    return any(event.fields.get("debtUsd6") == 0 for event in events)

@@ -1,0 +1,91 @@
+"""Offers of loans and loans as tables."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from rich.table import Table
+
+from rackstream.features.share_loans.messages import describe_event, describe_phase, rate
+from rackstream.features.share_loans.reader.positions import FundedLoanOffer, LoanPosition
+from rackstream.features.share_loans.reader.share_value import ShareValue
+from rackstream.features.trades.reader import short_id
+from rackstream.formatting import price, shares, utc
+from rackstream.kit.cli.tables import numbers, table_of
+
+ENTRIES_SHOWN: Final = 30
+
+
+def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
+    table = table_of(f"Offers of loans in cluster {cluster_id}")
+    # An id that continues on the next line cannot be copied.
+    table.add_column("offer", no_wrap=True)
+    numbers(table, "dollars", "a share", "a year")
+    table.add_column("terms", overflow="fold")
+    for funded in offers:
+        offer, terms = funded.offer, funded.offer.terms
+        notes = [f"by {terms.maker}", f"until {utc(terms.expires_at)}"]
+        notes.append(f"{terms.notice_days} days’ notice")
+        if terms.reserved_for:
+            notes.append(f"only for {terms.taker}")
+        if terms.min_usd6:
+            notes.append(f"at least {price(offer.smallest_usd6)}")
+        if funded.covered_usd6 < offer.left_usd6:
+            notes.append(f"[bold]{price(funded.covered_usd6)} can be borrowed now[/bold]")
+        amounts = price(offer.left_usd6), price(terms.limit_usd6_per_share), rate(terms.rate_bps)
+        table.add_row(short_id(offer.id), *amounts, "\n".join(notes))
+    return table
+
+
+def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
+    table = table_of(f"Loans against shares of cluster {cluster_id}", "borrower, lender")
+    numbers(table, "debt", "shares", "a year")
+    table.add_column("state", overflow="fold")
+    for position in positions:
+        table.add_row(
+            f"{position.history.id.borrower}\n{position.history.lender}",
+            price(position.debt_usd6),
+            shares(position.shares),
+            rate(position.stored.rate_bps),
+            describe_phase(position),
+        )
+    return table
+
+
+def value_table(value: ShareValue) -> Table:
+    table, trade = table_of("One share", "measure", "dollars"), value.last_trade
+    last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
+    table.add_row("last trade", last)
+    table.add_row("income of 30 days, at today’s rate", price(value.month_usd6))
+    table.add_row("book value", price(value.book_usd6))
+    return table
+
+
+def loan_table(position: LoanPosition) -> Table:
+    loan, terms = position.history, position.history.offer.terms
+    table = table_of(f"Loan of {loan.id.borrower} in cluster {loan.id.cluster_id}", "", "")
+    table.show_header = False
+    for row in (
+        ("state", describe_phase(position)),
+        ("debt", price(position.debt_usd6)),
+        ("borrowed", f"{price(loan.borrowed_usd6)} at {utc(loan.borrowed_at)}"),
+        ("interest paid", price(loan.interest_paid_usd6)),
+        ("principal repaid", price(loan.principal_paid_usd6)),
+        ("forgiven", price(loan.forgiven_usd6)),
+        ("lender", loan.lender),
+        ("terms", f"{rate(terms.rate_bps)} a year, {terms.notice_days} days’ notice"),
+        ("an auction starts at", f"{price(terms.start_usd6_per_share)} a share"),
+        ("loan wallet", loan.wallet),
+        ("shares in it", shares(position.shares)),
+        ("income to collect", price(position.uncollected_usd6)),
+    ):
+        table.add_row(*row)
+    return table
+
+
+def history_table(position: LoanPosition) -> Table:
+    table = table_of("Latest events", "time", "event")
+    for entry in position.history.entries[-ENTRIES_SHOWN:]:
+        table.add_row(utc(entry.time), describe_event(entry.event))
+    return table

@@ -1,0 +1,145 @@
+"""`rackstream trade`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    Function,
+    SixDecimals,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.trades.plans import TradePlanner
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+TRADES_SHOWN: Final = 20
+
+trade = Noun("trade", "Buy and sell shares.")
+
+
+@trade.reads("list")
+@cluster_argument
+async def list_market(
+    run: Run, cluster_id: int, with_offers: bool = True, with_trades: bool = True
+) -> None:
+    """List a cluster's open offers, the best price first, and its newest trades."""
+    from rackstream.features.trades import schemas, tables
+    from rackstream.features.trades.reader import ShareOfferReader, of_cluster
+    from rackstream.schemas import answer_block
+
+    platform = run.platform
+    await platform.cluster(cluster_id)
+    reader = ShareOfferReader(platform.client, platform.deployment)
+    block = await platform.client.block()
+    offers = of_cluster(await reader.book(block.number, await platform.now()), cluster_id)
+    trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
+    run.show(
+        {
+            "block": answer_block(block),
+            "offers": [schemas.listed_offer(offer) for offer in offers],
+            "trades": [schemas.listed_trade(done) for done in trades],
+        },
+        *([tables.offers_table(cluster_id, offers)] if with_offers else ()),
+        *([tables.trades_table(cluster_id, trades)] if with_trades else ()),
+    )
+
+
+def _offer_options(function: Function) -> Function:
+    for option in reversed(
+        (
+            cluster_argument,
+            click.option("--shares", type=SixDecimals(), required=True, help="How many."),
+            click.option("--price", type=SixDecimals(), required=True, help="Dollars a share."),
+            click.option(
+                "--hours",
+                type=click.IntRange(1, 720),
+                default=24,
+                show_default=True,
+                help="How long the offer is open.",
+            ),
+            click.option(
+                "--min-shares", type=SixDecimals(), help="The smallest trade that you accept."
+            ),
+            click.option("--taker", type=Wallet(), help="The only account that may take it."),
+            again_option,
+        )
+    ):
+        function = option(function)
+    return function
+
+
+@trade.sends("sell", signer="the seller")
+@_offer_options
+async def sell(run: Run, **terms: Any) -> None:
+    """Offer to sell shares. They stay in your wallet until somebody takes the offer."""
+    await _post(run, is_sale=True, **terms)
+
+
+@trade.sends("buy", signer="the buyer")
+@_offer_options
+async def buy(run: Run, **terms: Any) -> None:
+    """Offer to buy shares. Your dollars stay in your wallet until somebody takes the offer."""
+    await _post(run, is_sale=False, **terms)
+
+
+@trade.sends("take", signer="the seller or the buyer")
+@click.argument("offer")
+@click.option("--shares", type=SixDecimals(), help="How many. Default: all that are left.")
+@again_option
+async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
+    """Trade with the maker of an offer.
+
+    If the trade would be refused, the command names the nearest numbers of shares that would pass.
+    """
+    await _send(run, await _planner(run).take(run.address, offer, shares), again)
+
+
+@trade.sends("cancel", signer="the offer's maker")
+@click.argument("offer")
+async def cancel(run: Run, offer: str) -> None:
+    """Withdraw what is left of your offer."""
+    await _send(run, await _planner(run).cancel(run.address, offer))
+
+
+async def _post(
+    run: Run,
+    *,
+    is_sale: bool,
+    cluster_id: int,
+    shares: int,
+    price: int,
+    hours: int,
+    min_shares: int | None,
+    taker: Address | None,
+    again: bool,
+) -> None:
+    from rackstream.features.trades.plans import OfferDraft
+
+    draft = OfferDraft(cluster_id, is_sale, shares, price, hours, min_shares or 0, taker)
+    await _send(run, await _planner(run).post(run.address, draft), again)
+
+
+def _planner(run: Run) -> TradePlanner:
+    from rackstream.features.trades.plans import TradePlanner
+
+    return TradePlanner(run.platform.client, run.platform.deployment)
+
+
+async def _send(run: Run, plan: Plan, again: bool = False) -> None:
+    from rackstream.features.trades.messages import describe_outcome
+
+    sent = await run.send(plan, again=again)
+    (event,) = sent.events(run.platform.contract("ShareMarket"))
+    fields = {
+        name: event.fields[name] for name in ("offerId", "amountUsd6") if name in event.fields
+    }
+    run.say(describe_outcome([event], run.address), **fields)

@@ -1,0 +1,46 @@
+"""Offers and trades as tables."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rich.table import Table
+
+from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
+from rackstream.formatting import price, shares, utc
+from rackstream.kit.cli.tables import numbers, table_of
+
+
+def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
+    if not offers:
+        return f"Cluster {cluster_id} has no open offers."
+    table = table_of(f"Offers of cluster {cluster_id}")
+    # An id that continues on the next line cannot be copied.
+    table.add_column("offer", no_wrap=True)
+    numbers(table, "maker", "shares", "price")
+    table.add_column("terms", overflow="fold")
+    for offer in offers:
+        terms = offer.terms
+        notes = [f"by {terms.maker}", f"until {utc(terms.expires_at)}"]
+        if terms.reserved_for:
+            notes.append(f"only for {terms.taker}")
+        if terms.min_shares:
+            notes.append(f"at least {shares(min(terms.min_shares, offer.left))}")
+        if offer.covered < offer.left:
+            notes.append(f"[bold]{shares(offer.covered)} can be taken now[/bold]")
+        side = "sells" if terms.is_sale else "buys"
+        table.add_row(
+            short_id(offer.id), side, shares(offer.left), price(terms.price_usd6), "\n".join(notes)
+        )
+    return table
+
+
+def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
+    if not trades:
+        return f"Cluster {cluster_id} has no trades."
+    table = table_of(f"Trades of cluster {cluster_id}", "time", "seller, buyer")
+    numbers(table, "shares", "price", "paid")
+    for trade in trades:
+        amounts = shares(trade.shares), price(trade.price_usd6), price(trade.amount_usd6)
+        table.add_row(utc(trade.time), f"{trade.seller}\n{trade.buyer}", *amounts)
+    return table

@@ -1,1 +1,0 @@
-"""Trades of shares, signed with the accounts of ape."""
