@@ -20,8 +20,8 @@ def main(url: str) -> None:
         from rackstream.deployment.record import Record
         from rackstream.deployment.rollout import roll_out
         from rackstream.deployment.system import RoleHolders
+        from rackstream.features.clusters.cluster_file import ClusterFile
         from rackstream.operations import clusters
-        from rackstream.operations.cluster_file import ClusterFile
 
         assert not contract_build.is_checkout()
         deployer = accounts.test_accounts[0]

@@ -16,10 +16,10 @@ from rackstream.chain.deployments import save as save_deployment
 from rackstream.chain.views import word_of
 from rackstream.domain.payments.prices import Price, Quote
 from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.local_financing import OFFERED_SHARES, SUBSCRIPTIONS, LocalFinancing
-from rackstream.operations.cluster_file import ClusterFile
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.types import UINT64_MAX, Address, ClusterId

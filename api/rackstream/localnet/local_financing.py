@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS
+from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS, SaleTerms
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations.raising.offering_terms import ALLOTMENT_SECONDS, SaleTerms
 from rackstream.types import BPS, Address
 
 SUBSCRIPTIONS = dict(

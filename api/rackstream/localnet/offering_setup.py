@@ -16,23 +16,23 @@ from rackstream.deployment.network import newest_time
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
 from rackstream.errors import Incoherent
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent
-from rackstream.localnet import dev_accounts, local_financing
-from rackstream.localnet.dev_accounts import Account
-from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, LocalFinancing
-from rackstream.localnet.reporter_setup import account_of
-from rackstream.operations import admission
-from rackstream.operations.cluster_file import ClusterFile
-from rackstream.operations.lending import borrowing, consents, loans
-from rackstream.operations.raising import sale, subscriptions
-from rackstream.operations.raising.offering_refusals import OfferingRefused
-from rackstream.operations.raising.offering_terms import (
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.offering_terms import (
     ALLOTMENT_SECONDS,
     CharterTerms,
     LoanLimits,
     OfferingPlan,
     SaleTerms,
 )
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent
+from rackstream.localnet import dev_accounts, local_financing
+from rackstream.localnet.dev_accounts import Account
+from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, LocalFinancing
+from rackstream.localnet.reporter_setup import account_of
+from rackstream.operations import admission
+from rackstream.operations.lending import borrowing, consents, loans
+from rackstream.operations.raising import sale, subscriptions
+from rackstream.operations.raising.offering_refusals import OfferingRefused
 from rackstream.types import BPS, Address
 
 _COUNTRY = 528

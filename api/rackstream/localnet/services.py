@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rackstream.errors import RackstreamError
+from rackstream.features.clusters import gpu_manifests
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import LocalCluster
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.launcher import Launcher, PythonProgram
 from rackstream.localnet.processes import ProcessFailure, Program, Supervisor, service_environment
-from rackstream.operations import gpu_manifests
 
 HOST = "127.0.0.1"
 

@@ -20,8 +20,8 @@ from rackstream.deployment.network import simulate
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
 from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
+from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.formatting import shares
-from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.events import newest_first
 
 ZERO_ADDRESS = "0x0000000000000000000000000000000000000000"

@@ -24,6 +24,7 @@ from rackstream.demo.funding_equations import equations_of_offering, exact_inter
 from rackstream.demo.market_result import MarketResult
 from rackstream.demo.scenario import DemoScenario
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.offering_terms import SaleTerms
 from rackstream.features.loans.contract import LoanState, LoanTerms
 from rackstream.features.offerings.contract import OfferingTotals, Subscription
 from rackstream.localnet import dev_accounts as actors
@@ -34,7 +35,6 @@ from rackstream.localnet.cluster_setup import (
 )
 from rackstream.localnet.lease_customers import bill_usd6
 from rackstream.localnet.local_financing import SUBSCRIPTIONS, TABLE, LocalFinancing
-from rackstream.operations.raising.offering_terms import SaleTerms
 from rackstream.types import Address, ClusterId
 from tests.support.sold import INFERENCE_USD6, TRANSFERRED_USD6, sold
 

@@ -18,8 +18,8 @@ from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
+from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.operations import clusters, income, orders
-from rackstream.operations.cluster_file import ClusterFile
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
 

@@ -22,8 +22,8 @@ from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError, DeploymentMissing
+from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.operations import clusters, income
-from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.borrowing import offer_and_borrow
 from tests.support.market_tour import tour_market

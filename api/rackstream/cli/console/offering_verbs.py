@@ -7,12 +7,12 @@ from pathlib import Path
 
 from rich.console import Console
 
+from rackstream.features.clusters.offering_terms import BPS
 from rackstream.formatting import percent, price, utc
 from rackstream.kit.cli.tables import money, money_in_line, numbers, table_of
 from rackstream.operations.command_line import open_record
 from rackstream.operations.raising import offering_views
 from rackstream.operations.raising.offering_refusals import STATE_WORDS
-from rackstream.operations.raising.offering_terms import BPS
 
 
 class OfferingVerbs:

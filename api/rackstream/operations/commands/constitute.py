@@ -37,7 +37,7 @@ def cli(
     Deploys the file's loans with their highest terms. Investors can subscribe once the registrar
     has opened the funding (`offer`, once more).
     """
-    from rackstream.operations import cluster_file
+    from rackstream.features.clusters import cluster_file
     from rackstream.operations.raising import sale
 
     sponsor = signer(account)

@@ -47,7 +47,7 @@ def cli(
     hardware is installed.
     """
     from rackstream.deployment.financing_contracts import find_vehicle
-    from rackstream.operations import gpu_manifests
+    from rackstream.features.clusters import gpu_manifests
     from rackstream.operations.clusters import go_live, require_cluster
     from rackstream.operations.raising import sale
 

@@ -45,7 +45,7 @@ def cli(
     The sponsor then fixes the terms with `constitute`. Run again, this command compares them with
     the file and opens the funding. The file is described in docs/raise.md.
     """
-    from rackstream.operations import cluster_file
+    from rackstream.features.clusters import cluster_file
     from rackstream.operations.command_line import require_own
     from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import sale

@@ -45,7 +45,7 @@ def cli(
     specification and issuer is taken up again where it was left.
     """
     from rackstream.errors import host_of
-    from rackstream.operations import cluster_file, gpu_manifests
+    from rackstream.features.clusters import cluster_file, gpu_manifests
     from rackstream.operations.clusters import register_cluster
     from rackstream.operations.command_line import require_own
 

@@ -56,8 +56,8 @@ def cli(
     """
     from rackstream.deployment.financing_contracts import find_vehicle
     from rackstream.domain.telemetry.epochs import epoch_start
+    from rackstream.features.clusters import gpu_manifests
     from rackstream.formatting import utc
-    from rackstream.operations import gpu_manifests
     from rackstream.operations.lifecycle import specifications
 
     if withdraw and (manifest or pairs or changes or not_before or dry_run):

@@ -23,9 +23,9 @@ from rackstream.domain.leases.ssh_key import MAX_KEY_BYTES, SshKey, parse_ssh_ke
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Malformed
+from rackstream.features.clusters import gpu_manifests
 from rackstream.features.leases.contract import LeaseOffer
 from rackstream.formatting import SECONDS_A_DAY, utc
-from rackstream.operations import gpu_manifests
 from rackstream.operations.command_line import confirm, signer
 from rackstream.operations.leasing import lease_wording as wording
 from rackstream.operations.leasing.lease_desk import LeaseDesk

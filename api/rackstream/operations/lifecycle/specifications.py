@@ -24,8 +24,8 @@ from rackstream.errors import (
     Malformed,
     NotFound,
 )
+from rackstream.features.clusters.cluster_file import SPEC_FIELDS, TEXT_FIELDS, parse_spec_field
 from rackstream.formatting import utc
-from rackstream.operations.cluster_file import SPEC_FIELDS, TEXT_FIELDS, parse_spec_field
 from rackstream.operations.clusters import require_cluster
 from rackstream.operations.events import newest_first
 from rackstream.operations.income import apply_spec

@@ -17,13 +17,13 @@ from rackstream.deployment.financing_contracts import (
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import instance
 from rackstream.errors import DeploymentError
+from rackstream.features.clusters.offering_terms import LoanLimits, PriorClaims, SaleTerms
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.lock_up import describe_lock_up
 from rackstream.formatting import exact_dollars
 from rackstream.operations.clusters import require_cluster, share_of
 from rackstream.operations.events import newest_first
 from rackstream.operations.raising.offering_refusals import STATE_WORDS
-from rackstream.operations.raising.offering_terms import LoanLimits, PriorClaims, SaleTerms
 
 NOW = "pending"
 

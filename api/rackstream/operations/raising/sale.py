@@ -34,14 +34,14 @@ from rackstream.deployment.role_holders import members_of
 from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ConfigurationError, DeploymentError
+from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.offering_terms import OfferingPlan
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.operations import clusters
-from rackstream.operations.cluster_file import ClusterFile
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.raising.offering_refusals import holding_rule, require_possible
-from rackstream.operations.raising.offering_terms import OfferingPlan
 from rackstream.operations.raising.offering_views import charter_of
 from rackstream.types import UINT32_MAX, Epoch
 

@@ -20,10 +20,11 @@ from rackstream.deployment.financing_contracts import NoVehicle, deploy_vehicle,
 from rackstream.deployment.record import Record
 from rackstream.deployment.role_holders import members_of
 from rackstream.errors import ConfigurationError, DeploymentError, InvalidInput, RackstreamError
+from rackstream.features.clusters import cluster_file
+from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.formatting import utc
-from rackstream.operations import cluster_file, clusters, orders
-from rackstream.operations.cluster_file import ClusterFile
+from rackstream.operations import clusters, orders
 from rackstream.operations.commands import borrow as borrow_command
 from rackstream.operations.commands import refund as refund_command
 from rackstream.operations.commands import subscribe as subscribe_command

@@ -12,7 +12,7 @@ import pytest
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, PeerUnavailable
-from rackstream.operations import gpu_manifests
+from rackstream.features.clusters import gpu_manifests
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 
 GPUS = GpuSet(

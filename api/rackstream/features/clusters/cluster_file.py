@@ -16,7 +16,7 @@ gpuMaxPowerWatts = 700
 ```
 
 If its shares are to be offered before the hardware is bought, the file also has the sections
-`offering` and `loans` (`rackstream.operations.raising.offering_terms`). Then `gpuSetRoot` may be
+`offering` and `loans` (`rackstream.features.clusters.offering_terms`). Then `gpuSetRoot` may be
 left out: it is zero until the serial numbers are known.
 
 The contract checks the ranges; its errors name the field, the value and the limits.
@@ -37,9 +37,9 @@ from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Malformed
+from rackstream.features.clusters import offering_terms
+from rackstream.features.clusters.offering_terms import OfferingPlan
 from rackstream.formatting import is_formula
-from rackstream.operations.raising import offering_terms
-from rackstream.operations.raising.offering_terms import OfferingPlan
 from rackstream.types import Address, Digest
 
 MAX_WALLET_SYMBOL_CHARS = 11

@@ -14,7 +14,7 @@ from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Malformed
-from rackstream.operations import cluster_file
+from rackstream.features.clusters import cluster_file
 from rackstream.types import ClusterId
 from tests.support.scenario import default_spec
 

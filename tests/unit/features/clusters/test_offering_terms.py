@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from rackstream.errors import InvalidInput
+from rackstream.features.clusters import cluster_file
+from rackstream.features.clusters.offering_terms import DAY, LoanLimits, OfferingPlan
 from rackstream.formatting import parse_utc
-from rackstream.operations import cluster_file
-from rackstream.operations.raising.offering_terms import DAY, LoanLimits, OfferingPlan
 from tests.support.offered import SPONSORS_FILE
 
 USD = 10**6
