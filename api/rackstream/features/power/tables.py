@@ -6,7 +6,6 @@ from itertools import groupby
 
 from rich.table import Table
 
-from rackstream.deployment.record import Record
 from rackstream.features.power.reader import PowerBill, kilowatt_hours, period_of
 from rackstream.features.power.schemas import CurtailmentJson
 from rackstream.formatting import dollars, exact_dollars, price, utc
