@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from rackstream.features.offerings.payment_options import WantedPayment, payment_options
 from rackstream.kit.cli.options import cluster_option
 from rackstream.operations.command_line import (
     account_option,
@@ -15,7 +16,6 @@ from rackstream.operations.command_line import (
     signer,
     yes_option,
 )
-from rackstream.operations.payment_options import WantedPayment, payment_options
 
 
 @command

@@ -46,8 +46,8 @@ def cli(
     the file and opens the funding. The file is described in docs/raise.md.
     """
     from rackstream.features.clusters import cluster_file
+    from rackstream.features.offerings.payment_options import require_nothing_pending
     from rackstream.operations.command_line import require_own
-    from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import sale
 
     registrar = signer(account)

@@ -48,8 +48,8 @@ def cli(
     names the holding rule and what would pass; it costs nothing. If the investor has subscribed
     before, the command asks whether these shares come on top.
     """
+    from rackstream.features.offerings.payment_options import require_nothing_pending
     from rackstream.formatting import exact_dollars
-    from rackstream.operations.payment_options import require_nothing_pending
     from rackstream.operations.raising import offering_views, subscriptions
 
     payer = signer(account)

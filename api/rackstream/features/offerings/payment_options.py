@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.kit.cli.options import SixDecimals
-from rackstream.operations.command_line import Function
+from rackstream.kit.cli.options import Function, SixDecimals
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
 
 
 def payment_options(verb: str) -> Callable[[Function], Function]:
@@ -39,6 +42,21 @@ class WantedPayment:
             raise click.UsageError("give either --amount or --total")
         if not (self.amount_usd6 or self.total_usd6):
             raise click.UsageError("the amount is 0, must be at least 0.000001")
+
+    def rest(self, run: Run, paid_usd6: int, done: str) -> int:
+        """The amount to send now; prints what the account has paid before.
+
+        `done` words that, such as "lent {} to this loan".
+        """
+        from rackstream.formatting import price
+
+        if paid_usd6:
+            run.say(f"{run.address} has already {done.format(price(paid_usd6))}")
+        if self.total_usd6 is None:
+            return self.amount_usd6 or 0
+        if paid_usd6 >= self.total_usd6:
+            run.say(f"nothing sent: the total of {price(self.total_usd6)} is reached")
+        return max(self.total_usd6 - paid_usd6, 0)
 
     def rest_usd6(self, payer: str, paid_usd6: Callable[[], int], done: str) -> int:
         """The amount that `payer` has to send now; prints what it has paid before.
