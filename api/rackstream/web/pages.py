@@ -28,7 +28,7 @@ from rackstream.errors import (
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, cluster_page
 from rackstream.features.income.reader import portfolio_page
-from rackstream.features.loans import messages as loan_messages
+from rackstream.features.loans.messages import loans as loan_messages
 from rackstream.features.offerings import messages as offering_messages
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache

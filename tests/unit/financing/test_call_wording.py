@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.abi import contract_abi
-from rackstream.features.loans.messages import describe_call
+from rackstream.features.loans.messages.calls import describe_call
 from rackstream.types import Address
 
 ALICE = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"

@@ -15,7 +15,7 @@ from rackstream.deployment.network import newest_time, query_chain
 from rackstream.deployment.record import Record
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.errors import ChainError, NotFound
-from rackstream.features.loans.messages import largest_payment
+from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReader, LoanReading, LoansReading
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent, utc
 from rackstream.kit.cli.tables import money, numbers, table_of

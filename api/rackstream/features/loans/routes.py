@@ -11,8 +11,9 @@ from starlette.exceptions import HTTPException
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.features.loans.messages import CallPage, LoanPage, multiple
-from rackstream.features.loans.plans import plan_claim
+from rackstream.features.loans.messages.calls import CallPage
+from rackstream.features.loans.messages.loans import LoanPage, multiple
+from rackstream.features.loans.plans.lending import plan_claim
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.kit.web.api import (

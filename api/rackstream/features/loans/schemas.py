@@ -9,7 +9,8 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.domain.signing.codec import to_hex
-from rackstream.features.loans.messages import LoanPage, describe_call
+from rackstream.features.loans.messages.calls import describe_call
+from rackstream.features.loans.messages.loans import LoanPage
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall

@@ -19,7 +19,7 @@ from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.errors import ChainError
 from rackstream.features.loans.contract import Facility
-from rackstream.features.loans.messages import describe_call
+from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.reader.loans import LoanReader, LoansReading
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.reader.pending_calls import (

@@ -22,7 +22,7 @@ from rackstream.deployment.role_holders import holders_by_role
 from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import DeploymentError, NotFound, UndecodableAnswer
-from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
 from rackstream.features.offerings import contract as offering_contract
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import (

@@ -14,7 +14,7 @@ from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, instance
 from rackstream.errors import DeploymentError, NotFound
 from rackstream.features.loans.contract import LendingLimit
-from rackstream.features.loans.messages import BLOCKING_MAX_HOLDING
+from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, utc

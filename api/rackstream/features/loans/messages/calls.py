@@ -12,13 +12,10 @@ from itertools import pairwise
 from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.platform import Platform
-from rackstream.chain.views import Log, cluster_spec
-from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService, Instalment
+from rackstream.chain.views import cluster_spec
+from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import UndecodableAnswer
-from rackstream.features.loans.contract import Facility, LendingLimit
-from rackstream.features.loans.reader.loans import LoanReading
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent, shares, utc
@@ -40,18 +37,12 @@ OFFICES: Final = {
     Office.LEAD_AGENT: "the lenders’ agent",
 }
 
-_LIMITS: Final = {
-    LendingLimit.CLOSED: "Lending is closed.",
-    LendingLimit.INFLOW_PAUSED: "The platform has paused new money.",
-    LendingLimit.CLUSTER_NOT_LIVE: "Nobody can lend before the cluster is live.",
-    LendingLimit.VEHICLE_REPLACED: "The cluster’s contract was replaced: nobody can lend any more.",
-    LendingLimit.ORACLE_STALE: "Nobody can lend while the GPUs’ figures are stale or disputed.",
-    LendingLimit.TEST_TOO_OLD: "Nobody can lend: no test of the GPUs passed in the last 14 days.",
-    LendingLimit.PRINCIPAL: "That completes the loan.",
-    LendingLimit.LOAN_TO_VALUE: "More would exceed 65% of what the GPUs are worth.",
-    LendingLimit.HARDWARE_PRICE: "More is not needed to pay for the accepted GPUs.",
+_OFFICE_NAMES: Final = {
+    Office.SPONSOR: "the sponsor",
+    Office.TRUSTEE: "the trustee",
+    Office.LEAD_AGENT: "the lenders' lead agent",
 }
-"""What keeps the amount that can be lent from being larger."""
+"""In the terminal, where the offices are the readers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +143,7 @@ def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | No
     if not table or table[-1] or any(after > before for before, after in pairwise(points)):
         return None
     service = DebtService(principal, rate, lend_until, tuple(table))
-    amounts = [one.amount_usd6 for one in service.instalments()]
+    amounts = [part.amount_usd6 for part in service.instalments()]
     return DescribedCall(
         f"Borrow up to {dollars(principal)} at {percent(rate, BPS)} a year",
         (
@@ -216,7 +207,7 @@ def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
 
 
 def _schedule_countries(_: str, countries: Sequence[int], excluded: bool) -> DescribedCall:
-    named = ", ".join(f"{one:03d}" for one in countries)
+    named = ", ".join(f"{code:03d}" for code in countries)
     verb = "Exclude investors of" if excluded else "Admit investors of"
     return DescribedCall(f"{verb} these countries", (("ISO 3166-1 numbers", named),))
 
@@ -261,38 +252,28 @@ _WORDS: Final[Mapping[tuple[str, str], Callable[..., DescribedCall | None]]] = {
 }
 
 
-@dataclass(frozen=True)
-class LoanPage:
-    """A loan at `now`."""
+def describe_state(call: PendingCall, cluster_id: int, now: int) -> str:
+    """What a pending call waits for, as the end of a sentence."""
+    if call.ready_at is None:
+        return f"waits for {' and '.join(_OFFICE_NAMES[office] for office in call.waits_for)}"
+    if call.ready_at > now:
+        return f"waits until {utc(call.ready_at)}, when its notice ends"
+    command = f"rackstream consent execute {cluster_id} {short_id(call.id)}"
+    return f"can be done now by anybody, with `{command}`"
 
-    reading: LoanReading
-    now: int
 
-    @property
-    def is_open(self) -> bool:
-        """Whether its terms are set."""
-        return self.reading.state.terms.lend_until > 0
+def describe_answers(call: PendingCall) -> list[str]:
+    """A line for each office that has agreed or objected."""
+    return [
+        f"{_OFFICE_NAMES[office]} {'agreed' if consent.agreed else 'objected'}"
+        f" on {utc(consent.given_at)}"
+        for office, consent in call.consents.items()
+    ]
 
-    @property
-    def is_lendable(self) -> bool:
-        return self.is_open and self.now < self.reading.state.starts_at
 
-    @property
-    def limit(self) -> str:
-        return _LIMITS[self.reading.limit]
-
-    @property
-    def instalments(self) -> tuple[Instalment, ...]:
-        return self.reading.service.instalments() if self.reading.service.lent_usd6 else ()
-
-    @property
-    def late_days(self) -> int:
-        return self.reading.late_seconds // 86_400
-
-    @property
-    def paid_usd6(self) -> int:
-        """Paid to the lenders so far, by the waterfall and by others."""
-        return self.reading.assigned_usd6 + self.reading.state.repaid_usd6
+def short_id(call_id: bytes) -> str:
+    """The first digits of a call's id, by which users name it."""
+    return to_hex(call_id[:4])
 
 
 @dataclass(frozen=True)
@@ -314,7 +295,7 @@ class CallPage:
         if Office.SPONSOR in waits_for:
             return "The sponsor objects."
         if ready_at is None:
-            others = f"Waits for {' and '.join(OFFICES[one] for one in waits_for)}."
+            others = f"Waits for {' and '.join(OFFICES[office] for office in waits_for)}."
             return f"{others} The sponsor has not answered either." if is_silent else others
         if ready_at <= self.now:
             return "Anybody can have it done now."
@@ -325,22 +306,7 @@ class CallPage:
     def consents(self) -> str:
         """Who has spoken, and when."""
         return ". ".join(
-            f"{OFFICES[office].capitalize()} {'agreed' if one.agreed else 'objected'}"
-            f" {filters.moment(one.given_at, self.now)}"
-            for office, one in self.call.consents.items()
+            f"{OFFICES[office].capitalize()} {'agreed' if consent.agreed else 'objected'}"
+            f" {filters.moment(consent.given_at, self.now)}"
+            for office, consent in self.call.consents.items()
         )
-
-
-def multiple(bps: int | None) -> str:
-    """A ratio such as 2.03×, rounded down; a dash if there is none."""
-    return "–" if bps is None else f"{bps // BPS}.{bps % BPS // 100:02d}×"
-
-
-def describe_outcome(platform: Platform, lender: Address, logs: Sequence[Log]) -> str | None:
-    """What a transaction paid to a lender."""
-    for log in logs:
-        for event in Facility(platform.client, log.address).decode_logs([log]):
-            fields = event.fields
-            if event.name == "LenderPaid" and fields["lender"] == lender:
-                return f"{dollars(fields['amountUsd6'])} was paid to {fields['payee']}."
-    return None

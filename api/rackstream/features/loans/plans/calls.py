@@ -1,0 +1,128 @@
+"""The calls that a cluster's offices can ask its Vehicle to make. `consents.agree` plans the
+consent to one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from rackstream.chain import roles
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.contracts import Contract
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import NotFound, UndecodableAnswer
+from rackstream.features.loans.contract import Facility
+from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.features.loans.reader.vehicles import (
+    debts_of,
+    facilities_of,
+    facility_of,
+    vehicle_of,
+)
+from rackstream.features.offerings.contract import Vehicle
+from rackstream.features.offerings.reader.pending_calls import new_payee_of
+from rackstream.features.platform.reader import members_of
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class VehicleCall:
+    """Calldata that a Vehicle is to send to `target`. `notes` are shown below its terms."""
+
+    target: Address
+    data: bytes
+    notes: Sequence[str] = ()
+
+    @classmethod
+    def to(cls, contract: Contract, function: str, *arguments: object) -> VehicleCall:
+        return cls(contract.address, contract.encode(function, *arguments))
+
+    @property
+    def id(self) -> bytes:
+        """The contract's id: the hash of target and data, encoded as arguments."""
+        encoded = contract_abi("Vehicle").functions["readyAt"].encode((self.target, self.data))
+        return keccak256(encoded[4:])
+
+    def arguments(self, contract: str, function: str) -> tuple[Any, ...] | None:
+        """None unless the data is a valid call of this function."""
+        try:
+            return contract_abi(contract).functions[function].decode_arguments(self.data)
+        except UndecodableAnswer:
+            return None
+
+
+async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[str]:
+    """A call's title, then its terms, indented."""
+    found = describe_call(call.data, call.target, await debts_of(vehicle))
+    details = [f"{name}: {value}" for name, value in found.details]
+    if (grant := call.arguments("Authority", "grantRole")) is not None:
+        role, account, _ = grant
+        if others := [member for member in await members_of(platform, role) if member != account]:
+            details.append(f"In addition to: {', '.join(others)}")
+    return [found.title, *(f"  {line}" for line in (*details, *call.notes))]
+
+
+async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> VehicleCall:
+    return VehicleCall.to(await vehicle_of(platform, cluster_id), "changeSponsor", sponsor)
+
+
+async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> VehicleCall:
+    """Somebody else is paid for the hardware."""
+    return VehicleCall.to(platform.contract("Offering"), "changePayee", cluster_id, payee)
+
+
+async def later_delivery(platform: Platform, cluster_id: int, deliver_by: int) -> VehicleCall:
+    """The cluster may go live later."""
+    return VehicleCall.to(platform.contract("Offering"), "postpone", cluster_id, deliver_by)
+
+
+async def appointment(
+    platform: Platform, cluster_id: int, account: Address, power: int
+) -> VehicleCall:
+    """One more operator or transfer agent."""
+    role = roles.over(power, cluster_id)
+    return VehicleCall.to(platform.authority, "grantRole", role, account, 0)
+
+
+async def dismissal(
+    platform: Platform, cluster_id: int, account: Address, power: int
+) -> VehicleCall:
+    """An operator or transfer agent loses its role. Raises NotFound if it has none."""
+    role = roles.over(power, cluster_id)
+    if not await platform.authority.has_role(role, account):
+        raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
+    return VehicleCall.to(platform.authority, "revokeRole", role, account)
+
+
+async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:
+    """A blocked loan takes deposits again, and its vault shares can be transferred."""
+    facility = await facility_of(await vehicle_of(platform, cluster_id), rank)
+    return await _loan_limit(platform, facility, 0)
+
+
+async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[VehicleCall]:
+    """If `call` names a new payee: a call for each open loan that would still pay somebody else.
+
+    A loan's payee cannot change, so these calls block its deposits. Loans that are blocked, or will
+    be after a notice, are left out: another call would restart the notice.
+    """
+    if (payee := new_payee_of(call.data)) is None:
+        return []
+    identity, now, blocks = platform.identity, await platform.now(), []
+    for facility in await facilities_of(vehicle):
+        loan = await facility.loan()
+        if loan.starts_at <= now or loan.terms.payee == payee:
+            continue
+        current = await identity.read("limitsOf", facility.address)
+        scheduled, *_ = await identity.read_all("scheduledLimits", facility.address)
+        if BLOCKING_MAX_HOLDING not in (current.maxHolding, scheduled.maxHolding):
+            blocks.append(await _loan_limit(platform, facility, BLOCKING_MAX_HOLDING))
+    return blocks
+
+
+async def _loan_limit(platform: Platform, facility: Facility, max_holding: int) -> VehicleCall:
+    _, _, *others = await platform.identity.read("limitsOf", facility.address)
+    limits = (0, max_holding, *others)
+    return VehicleCall.to(platform.identity, "scheduleLimits", facility.address, limits)

@@ -1,0 +1,101 @@
+"""Plans the consent of a cluster's offices (sponsor, trustee, lenders' lead agent) to a call, and
+its execution."""
+
+from __future__ import annotations
+
+from rackstream.chain import roles
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
+from rackstream.errors import Conflict
+from rackstream.features.loans.messages.calls import describe_state, short_id
+from rackstream.features.loans.plans.calls import VehicleCall, describe, loan_blocks
+from rackstream.features.loans.reader.vehicles import find_call, pending_calls, vehicle_of
+from rackstream.features.offerings.contract import Office, Vehicle
+from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.formatting import price
+from rackstream.types import Address
+
+
+class NotReady(Conflict):
+    """A call waits for a consent, for the end of its notice, or for the buyer's money."""
+
+    code = "not-ready"
+
+
+async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
+    """Agree to a call, for every office that the sender holds. Agreeing to a new payee also agrees
+    to block the open loans.
+
+    A consent that counts until its call is ready is not given again: the notice would restart.
+    """
+    vehicle = await vehicle_of(platform, cluster_id)
+    pending = {known.id: known for known in await pending_calls(platform, vehicle)}
+    blocks = await loan_blocks(platform, vehicle, call)
+    steps, terms = [], []
+    for each in (*blocks, call):
+        terms += await describe(platform, vehicle, each)
+        known = pending.get(each.id)
+        if known is None or not await _has_agreed(platform, vehicle, cluster_id, known, sender):
+            text = f"Agree to call {short_id(each.id)}."
+            steps.append(vehicle.step("consent", each.target, each.data, True, text=text))
+    if blocks:
+        terms.append("An open loan still pays the old payee: execute its block without delay.")
+    return Plan.of(*steps, terms=terms)
+
+
+async def object_to(
+    platform: Platform, sender: Address, cluster_id: int, call: VehicleCall
+) -> Plan:
+    """Object to a call, for every office that the sender holds. This withdraws its consent."""
+    vehicle = await vehicle_of(platform, cluster_id)
+    text = f"Object to call {short_id(call.id)}."
+    return Plan.of(
+        vehicle.step("consent", call.target, call.data, False, text=text),
+        terms=await describe(platform, vehicle, call),
+    )
+
+
+async def execute(platform: Platform, sender: Address, cluster_id: int, call_id: str) -> Plan:
+    """Have the Vehicle make the call whose id begins with `call_id`. If the sender is the buyer in
+    a sale, this pays the price. Raises NotFound, NotReady, InsufficientFunds.
+    """
+    vehicle = await vehicle_of(platform, cluster_id)
+    pending, now = await find_call(platform, cluster_id, call_id), await platform.now()
+    if pending.ready_at is None or pending.ready_at > now:
+        state = describe_state(pending, cluster_id, now)
+        raise NotReady(f"this cannot be done yet: it {state}", value=now, limit=pending.ready_at)
+    call, approval = VehicleCall(pending.target, pending.data), None
+    terms = await describe(platform, vehicle, call)
+    if (sale := call.arguments("Vehicle", "windUp")) is not None:
+        payer, price_usd6, *_ = sale
+        if payer == sender:
+            approval = await platform.approval(sender, vehicle, price_usd6)
+            terms.append(f"You are the buyer, and pay {price(price_usd6)} now.")
+        elif (allowed := await platform.stablecoin.allowance(payer, vehicle.address)) < price_usd6:
+            raise NotReady(
+                f"the buyer {payer} has not approved the price, {price(price_usd6)}, for"
+                f" {vehicle.address}. The buyer can execute this call: that approves the price too",
+                value=allowed,
+                limit=price_usd6,
+            )
+    act = vehicle.step("act", call.target, call.data, text=f"Execute call {short_id(call.id)}.")
+    return Plan.of(approval, act, terms=terms)
+
+
+async def _has_agreed(
+    platform: Platform, vehicle: Vehicle, cluster_id: int, call: PendingCall, account: Address
+) -> bool:
+    """Whether all offices of this account have agreed, and need not do so again."""
+    if call.ready_at is None:
+        return False
+    trustee = roles.over(roles.TRUSTEE, cluster_id)
+    holds = {
+        Office.SPONSOR: await vehicle.sponsor() == account,
+        Office.TRUSTEE: await platform.authority.has_role(trustee, account),
+        Office.LEAD_AGENT: (await vehicle.lead_agent())[0] == account,
+    }
+    given = [call.consents.get(office) for office, is_held in holds.items() if is_held]
+    earliest = call.ready_at - await vehicle.read("CONSENT_SECONDS")
+    return bool(given) and all(
+        consent is not None and consent.agreed and consent.given_at > earliest for consent in given
+    )

@@ -1,0 +1,87 @@
+"""Finds a cluster's Vehicle, its loans, and the calls that wait for consent."""
+
+from __future__ import annotations
+
+from rackstream.chain.plan import NEXT_BLOCK
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import NotFound
+from rackstream.features.loans.contract import Facility
+from rackstream.features.offerings.contract import Vehicle, offering_in
+from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
+from rackstream.formatting import counted
+from rackstream.types import Address
+
+
+async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
+    """The Vehicle that offered a cluster's shares. Its loans are repaid even if the registrar has
+    replaced it as issuer. Raises UnknownCluster, NotFound."""
+    await platform.cluster(cluster_id)
+    offering = offering_in(platform.client, platform.deployment)
+    if offering is None or not int(address := (await offering.totals_of(cluster_id)).vehicle, 16):
+        raise NotFound(
+            f"cluster {cluster_id} has no Vehicle with an offering, so it has neither loans nor"
+            " offices that consent",
+            value=cluster_id,
+        )
+    return Vehicle(platform.client, address)
+
+
+async def vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
+    """The same, if it is still the cluster's issuer. Raises UnknownCluster, NotFound."""
+    vehicle = await offered_vehicle_of(platform, cluster_id)
+    if (issuer := await platform.registry.read("issuerOf", cluster_id)) != vehicle.address:
+        raise NotFound(
+            f"cluster {cluster_id} has no Vehicle any more: the registrar replaced it by {issuer}",
+            value=cluster_id,
+        )
+    return vehicle
+
+
+async def facilities_of(vehicle: Vehicle) -> list[Facility]:
+    """A cluster's loans, the most senior first."""
+    return [Facility(vehicle.client, address) for address in await vehicle.facilities()]
+
+
+async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
+    """A loan by its rank: 1 is the most senior, None the only one. Raises NotFound."""
+    facilities = await facilities_of(vehicle)
+    if rank is None and len(facilities) == 1:
+        return facilities[0]
+    if rank is None or not 1 <= rank <= len(facilities):
+        cluster_id = await vehicle.read("clusterId")
+        hint = ": --loan names one by its rank, 1 is the most senior" if facilities else ""
+        raise NotFound(
+            f"cluster {cluster_id} has {counted(len(facilities), 'loan')}{hint}",
+            value=rank,
+            limit=len(facilities),
+        )
+    return facilities[rank - 1]
+
+
+async def debts_of(vehicle: Vehicle) -> dict[Address, int]:
+    """The debt of each loan in 10⁻⁶ dollars, the most senior first."""
+    return {
+        facility.address: await facility.debt_usd6(block=NEXT_BLOCK)
+        for facility in await facilities_of(vehicle)
+    }
+
+
+async def pending_calls(platform: Platform, vehicle: Vehicle) -> list[PendingCall]:
+    """The calls that an office has answered and nobody has executed, oldest first."""
+    block = await platform.client.block()
+    return await PendingCallReader(platform.deployment).read(vehicle, block.number)
+
+
+async def find_call(platform: Platform, cluster_id: int, prefix: str) -> PendingCall:
+    """The pending call whose id begins with `prefix`. Raises NotFound."""
+    calls = await pending_calls(platform, await vehicle_of(platform, cluster_id))
+    digits = f"0x{prefix.lower().removeprefix('0x')}"
+    found = [call for call in calls if to_hex(call.id).startswith(digits)]
+    if len(found) != 1:
+        raise NotFound(
+            f"{len(found) or 'no'} pending calls have an id that begins with {prefix}:"
+            f" `rackstream consent list {cluster_id}` shows them",
+            value=prefix,
+        )
+    return found[0]
