@@ -8,6 +8,7 @@ chain do not start one.
 from __future__ import annotations
 
 import gc
+import os
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator
@@ -35,6 +36,8 @@ def pytest_configure() -> None:
     changed source.
     """
     ensure_compiled()
+    # `up` writes a profile, which must not replace the developer's own.
+    os.environ["XDG_CONFIG_HOME"] = f"{_past_states.name}/config"
     make_lean(_past_states.name)
     configure_search()
     # httpx reads all root certificates for every client, which takes 40 ms. Tests make thousands.

@@ -35,7 +35,8 @@ def _services(extra: str | None, *names: str) -> dict[str, _Entry]:
 
 
 COMMANDS: Final = {
-    **_nouns("platform", "platform", "dev"),
+    "platform": _Entry("cli.platform:platform"),
+    **_nouns("platform", "dev"),
     **_nouns("clusters", "cluster"),
     "portfolio": _Entry("cli.portfolio:portfolio"),
     **_nouns("shares", "share", "investor", "pledge", "legal-order"),

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-from rackstream.chain import roles
 from rackstream.deployment.record import Record
-from rackstream.errors import DeploymentMissing
 from rackstream.operations.events import newest_first
 
 
@@ -45,31 +41,3 @@ def members_of(record: Record, role: int) -> list[str]:
     )
     accounts = dict.fromkeys(str(event.fields["account"]) for event in granted)
     return [one for one in accounts if authority.hasRole(role, one)[0]]
-
-
-_OPTIONS: Final = {
-    "admin": roles.ADMIN_ROLE,
-    "registrar": roles.REGISTRAR_ROLE,
-    "guardian": roles.GUARDIAN_ROLE,
-    "compliance": roles.COMPLIANCE_ROLE,
-    "oracle_admin": roles.ORACLE_ADMIN_ROLE,
-    "arbiter": roles.ARBITER_ROLE,
-    "kyc_provider": roles.KYC_PROVIDER_ROLE,
-}
-"""Role by its option of `rackstream run deploy`."""
-
-
-def granted_so_far(record: Record) -> dict[str, list[str]]:
-    """The holders of the roles that `deploy` grants, by option.
-
-    Empty before the roles are configured, when the deployer is the admin only for the time being.
-    """
-    try:
-        record.system()
-    except DeploymentMissing:
-        return {}
-    if record.is_of_another_local_chain():
-        return {}
-    holders = holders_by_role(record)
-    known = {option: holders[role] for option, role in _OPTIONS.items() if role in holders}
-    return known if known.keys() - {"admin"} else {}

@@ -1,4 +1,4 @@
-"""Recorded deployments, for `rackstream run deploy`."""
+"""Recorded deployments, for `rackstream platform deploy`."""
 
 from __future__ import annotations
 
@@ -30,8 +30,9 @@ from rackstream.deployment.system import (
     replacement_notice_calls,
 )
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import DeploymentError
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.errors import DeploymentError, DeploymentMissing
+from rackstream.features.platform.reader import holders_by_role
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 _NO_AUTHORIZATIONS: Final = (
     "Note: the stablecoin {} does not support EIP-3009 with signatures as bytes, which USDC has"
@@ -65,6 +66,34 @@ def holders_of(
         arbiter=holder("arbiter"),
         kyc_providers=kyc_providers or (str(deployer.address),),
     )
+
+
+_ROLE_OPTIONS: Final = {
+    "admin": roles.ADMIN_ROLE,
+    "registrar": roles.REGISTRAR_ROLE,
+    "guardian": roles.GUARDIAN_ROLE,
+    "compliance": roles.COMPLIANCE_ROLE,
+    "oracle_admin": roles.ORACLE_ADMIN_ROLE,
+    "arbiter": roles.ARBITER_ROLE,
+    "kyc_provider": roles.KYC_PROVIDER_ROLE,
+}
+"""Role by its option of `rackstream platform deploy`."""
+
+
+def granted_so_far(record: Record) -> dict[str, list[Address]]:
+    """The holders of the roles that `deploy` grants, by option.
+
+    Empty before the roles are configured, when the deployer is the admin only for the time being.
+    """
+    try:
+        record.system()
+    except DeploymentMissing:
+        return {}
+    if record.is_of_another_local_chain():
+        return {}
+    holders = record.read(holders_by_role)
+    known = {option: holders[role] for option, role in _ROLE_OPTIONS.items() if role in holders}
+    return known if known.keys() - {"admin"} else {}
 
 
 def is_temporary_chain() -> bool:
@@ -144,7 +173,7 @@ def roll_out(
         yield _how_to_add_offering(system, holders.registrar)
     yield f"record: {record.path}"
     if record.deployment.money_note is not None:
-        yield f"{record.deployment.money_note} The deployer mints them: mint_test_usd"
+        yield f"{record.deployment.money_note} The deployer mints them with `rackstream dev mint`."
 
 
 def _may_have_offering(record: Record, deployer: AccountAPI) -> bool:
@@ -194,7 +223,7 @@ def _require_released(record: Record, releases: Mapping[str, Release]) -> None:
         raise DeploymentError(
             f"the sources in contracts/ differ from release {finished()[-1]}. Later versions could"
             f" not verify what would be deployed on chain {record.chain_id}: {', '.join(missing)}."
-            " Restore contracts/, make a release (`rackstream run export_abis`), or deploy anyway"
+            " Restore contracts/, make a release (`rackstream dev export-abis`), or deploy anyway"
             " with --unreleased."
         )
 

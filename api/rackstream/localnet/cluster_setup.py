@@ -1,4 +1,4 @@
-"""Sets up a live cluster on an empty local chain, with the functions of `rackstream run`."""
+"""Sets up a live cluster on an empty local chain, with the planners of the commands."""
 
 from __future__ import annotations
 

@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 
 from rackstream.domain.payments.api_key import ApiKey
+from rackstream.errors import ConfigurationError
+from rackstream.kit.cli import profiles
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import MODEL, LocalCluster
 from rackstream.localnet.dev_accounts import Account
@@ -29,7 +31,7 @@ def connection_info(
     hours: int,
     trial: Account,
 ) -> list[tuple[str, str]]:
-    """Lines of label and value.
+    """Write the profile `local`; returns lines of label and value.
 
     Args:
         hours: Number of hours that were measured before now.
@@ -57,6 +59,7 @@ def connection_info(
         ("an API key to try", key),
         ("a paid request", _curl(gateway, key)),
         ("the same with vouchers", _chat(gateway, key)),
+        ("commands", _local_profile(opened.chain_id, rpc_url, deployments)),
         ("console", _command("console", "--network", f"ethereum:local:{rpc_url}")),
         ("a holder, in it", f'portfolio("{dev_accounts.HOLDERS[0].address}")'),
         ("shares and loans, in it", "offerings(); loans()"),
@@ -66,6 +69,15 @@ def connection_info(
         ("deployment record", str(deployments / f"{opened.chain_id}.json")),
         ("logs", str(logs)),
     ]
+
+
+def _local_profile(chain_id: int, rpc_url: str, deployments: Path) -> str:
+    """Make commands use this system; returns an example, or the reason why they do not."""
+    try:
+        profiles.add("local", profiles.Profile(rpc_url, chain_id, str(deployments)))
+    except ConfigurationError as error:
+        return f"need --rpc-url {rpc_url}, because {error.message}"
+    return f"{_command('cluster', 'list')}  # they now use the profile `local`"
 
 
 def _curl(gateway: GatewayOptions, key: str) -> str:

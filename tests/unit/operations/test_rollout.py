@@ -21,8 +21,7 @@ from rackstream.cli.console import status
 from rackstream.deployment import artifacts, rollout, system
 from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record
-from rackstream.deployment.role_holders import granted_so_far
-from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.rollout import granted_so_far, roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError
 from rackstream.localnet import cluster_setup

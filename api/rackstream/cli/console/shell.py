@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import click
-from ape.cli import ConnectedProviderCommand, verbosity_option
+from ape.cli import verbosity_option
 
+from rackstream.cli.legacy.spelling import NetworkCommand
 from rackstream.deployment import ape_project
 
 
-class _ConsoleCommand(ConnectedProviderCommand):
+class _ConsoleCommand(NetworkCommand):
     def make_context(self, *arguments: object, **options: object) -> click.Context:
         # Must come before click parses --network.
         ape_project.configure()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from rackstream.cli.legacy.spelling import old, same, yes_option
+from rackstream.cli.deploy import deploy_options, deploy_with_ape
+from rackstream.cli.legacy.spelling import NetworkCommand, old, same, yes_option
 from rackstream.features.platform import commands
 
 if TYPE_CHECKING:
@@ -17,6 +18,22 @@ mint_test_usd = same("mint_test_usd", commands.mint)
 
 export_abis = copy(commands.export_abis)
 export_abis.name, export_abis.params = "export_abis", list(export_abis.params)
+
+
+@click.command(cls=NetworkCommand)
+@click.option("--account", metavar="ALIAS", help="The deployer. Default on a local chain: TEST::0.")
+@deploy_options
+@click.option(
+    "--deployments",
+    metavar="FOLDER",
+    envvar="RACKSTREAM_DEPLOYMENTS_DIR",
+    help="Folder of the deployment records (default: deployments/).",
+)
+def deploy(account: str | None, deployments: str | None, **options: Any) -> None:
+    """Deploy the contracts, or continue and verify a recorded deployment. Without --network, it is
+    a rehearsal."""
+    for line in deploy_with_ape(account, deployments, **options):
+        click.echo(line)
 
 
 @old("pause", signer="the guardian")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -51,6 +52,25 @@ async def say_pauses(run: Run) -> None:
         )
 
 
+@platform.reads("export-sources")
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("out/sources"),
+    show_default=True,
+    help="Gets a folder for each contract.",
+)
+async def export_sources(run: Run, out: Path) -> None:
+    """Write what Etherscan and Sourcify need to verify each contract. Sends nothing to them."""
+    from rackstream.features.platform import sources
+
+    creations, skipped = await sources.read_creations(run.platform)
+    folders = [str(sources.write_files(creation, out)) for creation in creations]
+    for name in skipped:
+        run.warn(f"Skipped {name}: the node has no transaction that created it from a release.")
+    run.show({"folders": folders, "skipped": skipped}, *folders)
+
+
 @dev.sends("mint", signer="the deployer, who owns the test token")
 @click.option("--to", "wallet", type=Wallet(), required=True, help="Wallet that receives them.")
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="The amount.")
@@ -85,5 +105,6 @@ def export_abis(check: bool, release: str | None) -> None:
         )
     else:
         click.echo(f"wrote {contract_releases.save(recompiled(), release)}")
+        click.echo(f"wrote {contract_build.save_sources(contract_releases.newest_name())}")
     if not check:
         contract_build.SOURCES_DIGEST.write_text(f"{contract_build.sources_digest()}\n")

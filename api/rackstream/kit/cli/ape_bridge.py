@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,18 +16,21 @@ from ape import networks
 from ape.api import AccountAPI
 from ape.cli import AccountAliasPromptChoice
 from ape.exceptions import ApeException, ContractLogicError
+from ape.logging import LogLevel, logger
 
 from rackstream.chain.deployments import DIRECTORY
 from rackstream.chain.signer import Signer
 from rackstream.deployment import ape_project
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id, node_url, revert_in, signer_of
-from rackstream.errors import ConfigurationError, host_of, reason_of, redacted
+from rackstream.errors import ConfigurationError, WrongChain, host_of, reason_of, redacted
+from rackstream.keys import refuse_well_known
 from rackstream.kit.cli.accounts import UnknownAccount, passphrase_variable
-from rackstream.kit.cli.connection import Connection
+from rackstream.kit.cli.connection import Connection, chain_id_of
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Mode, start
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -47,6 +51,25 @@ def load_account(alias: str) -> AccountAPI:
     if passphrase_variable(alias) in os.environ and hasattr(account, "keyfile"):
         account.set_autosign(True)
     return account
+
+
+def signing_account(alias: str | None) -> AccountAPI:
+    """The account that signs on ape's chain; on a local chain the default is TEST::0.
+
+    Raises a usage error if none is named on another chain, and KeyRefused there for a test account.
+    """
+    chain_id = connected_chain_id()
+    if alias is None and chain_id != LOCAL_CHAIN_ID:
+        raise click.UsageError(f"chain {chain_id} is not local: --account is required")
+    account = load_account(alias or "TEST::0")
+    refuse_well_known(Address(account.address), chain_id)
+    return account
+
+
+def unlock(account: AccountAPI) -> None:
+    """Ask for a keystore's passphrase once, instead of asking before each transaction."""
+    if hasattr(account, "keyfile") and account.locked:  # type: ignore[attr-defined]
+        account.set_autosign(True)
 
 
 def find_signer(alias: str) -> Signer:
@@ -97,10 +120,15 @@ def url_of(network: str) -> str:
 
 
 @contextmanager
-def connected(url: str) -> Iterator[None]:
-    """Connect ape to the node at a URL."""
+def connected(connection: Connection) -> Iterator[None]:
+    """Connect ape to a command's first node, and silence its log. Raises WrongChain."""
+    url = connection.urls[0]
+    chain_id = asyncio.run(chain_id_of([url]))
+    if connection.chain_id not in (None, chain_id):
+        raise WrongChain(chain_id, connection.chain_id)
     ape_project.configure()
-    with networks.parse_network_choice(url):
+    choice = f"ethereum:local:{url}" if chain_id == LOCAL_CHAIN_ID else url
+    with logger.at_level(LogLevel.ERROR), networks.parse_network_choice(choice):
         yield
 
 

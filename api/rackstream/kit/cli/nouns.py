@@ -93,7 +93,7 @@ class Verb(click.Command):
     def __init__(self, name: str, action: Action, needs: Needs) -> None:
         self.action, self.needs = action, needs
         self.own: list[click.Parameter] = list(reversed(getattr(action, "__click_params__", [])))
-        self._shared = [*_account_options(needs), *_output_options(needs), *_connection_options()]
+        self._shared = [*_account_options(needs), *_output_options(needs), *connection_options()]
         super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
 
     async def call(self, run: Run, **options: Any) -> None:
@@ -167,7 +167,8 @@ class Noun(Group):
 _CONNECTION: Final = ("profile", "rpc_url", "network", "deployments")
 
 
-def _connection_options() -> list[click.Option]:
+def connection_options() -> list[click.Parameter]:
+    """The options for `choose_connection`."""
     return [
         click.Option(["--profile"], metavar="NAME", help="Default: the profile in use."),
         click.Option(["--rpc-url"], metavar="URL", help="A node, instead of the profile's."),

@@ -130,3 +130,10 @@ def again_option(function: Function) -> Function:
     return click.option("--again", is_flag=True, help="Do it even if you did the same before.")(
         function
     )
+
+
+def json_option(function: Function) -> Function:
+    """`--json`, for commands that need no chain. Verbs get it from their noun."""
+    return click.option("--json", "is_json", is_flag=True, help="Print the result as JSON.")(
+        function
+    )

@@ -90,10 +90,8 @@ def save(profiles: Profiles) -> None:
         raise ConfigurationError(f"{path()} cannot be written: {error.strerror}") from error
 
 
-def add(name: str, profile: Profile) -> bool:
-    """Store a profile, and use it unless another one is in use; returns whether it is in use."""
+def add(name: str, profile: Profile) -> None:
+    """Store a profile, and use it from now on."""
     profiles = load()
-    profiles.by_name[name] = profile
-    profiles.current = profiles.current or name
+    profiles.by_name[name], profiles.current = profile, name
     save(profiles)
-    return profiles.current == name

@@ -158,16 +158,7 @@ class Run(Observer):
     def _ask(self, terms: Iterable[str]) -> None:
         """Ask once, and again for terms that the answer did not cover."""
         if self.asks and (self._accepted is None or not self._accepted.issuperset(terms)):
-            try:
-                is_accepted = click.confirm("Sign?", err=True)
-            except click.Abort:
-                if sys.stdin.isatty():
-                    raise
-                raise click.ClickException(
-                    "there is no answer to the question: add --yes"
-                ) from None
-            if not is_accepted:
-                raise click.Abort
+            ask_to_sign()
         self._accepted = {*(self._accepted or ()), *terms}
 
     async def _hand_over(self, plan: Plan) -> None:
@@ -243,6 +234,18 @@ class Run(Observer):
     @property
     def has_result(self) -> bool:
         return bool(self._steps or self._messages) or self._document is not None
+
+
+def ask_to_sign() -> None:
+    """Ask at the terminal. Ends the command unless the answer is yes."""
+    try:
+        is_accepted = click.confirm("Sign?", err=True)
+    except click.Abort:
+        if sys.stdin.isatty():
+            raise
+        raise click.ClickException("there is no answer to the question: add --yes") from None
+    if not is_accepted:
+        raise click.Abort
 
 
 def start(

@@ -1,0 +1,8 @@
+"""`rackstream platform`, with the verbs that need ape or several features."""
+
+from rackstream.cli.deploy import deploy
+from rackstream.features.platform.commands import platform
+
+platform.commands = {"deploy": deploy, **platform.commands}
+
+__all__ = ["platform"]

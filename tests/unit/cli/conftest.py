@@ -1,0 +1,3 @@
+"""Commands are tested on a recorded deployment."""
+
+from tests.support.recorded import *  # noqa: F403

@@ -1,0 +1,84 @@
+"""Accounts in keystore files, without ape."""
+
+import json
+import stat
+from functools import partial
+
+import pytest
+from eth_account import Account
+
+from rackstream.deployment import network
+from rackstream.errors import KeyRefused
+from rackstream.features.platform.plans import mint
+from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.kit.cli import accounts
+
+PASSPHRASE = "long enough"
+
+
+@pytest.fixture(autouse=True)
+def _keystores(tmp_path, monkeypatch):
+    monkeypatch.setenv("APE_DATA_FOLDER", str(tmp_path))
+    monkeypatch.setattr(Account, "encrypt", partial(Account.encrypt, iterations=2))
+
+
+def test_create__new_alias__is_listed_private_and_never_replaced(terminal):
+    address = terminal.run("account create ann", answer=PASSPHRASE).stdout.split()[-1]
+
+    (listed,) = terminal.json("account list")
+    assert (listed["alias"], listed["address"]) == ("ann", address)
+    path = accounts.keystores()["ann"]
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    assert (
+        Account.from_key(Account.decrypt(json.loads(path.read_text()), PASSPHRASE)).address
+        == address
+    )
+    assert "already an account ann" in terminal.refused("account create ann")
+    assert "expected a letter" in terminal.refused("account create ../ann")
+    assert "8 characters" in terminal.refused("account create bob")
+
+
+def test_import__private_key__signs_with_its_passphrase(record, terminal, deployer, monkeypatch):
+    monkeypatch.setenv("APE_ACCOUNTS_minter_PASSPHRASE", PASSPHRASE)
+    terminal.run("account import minter", answer=deployer.private_key)
+    line = "dev mint --to minter --dollars 1 --account minter"
+
+    terminal.ok(line)
+
+    assert record.system().stablecoin.balanceOf(deployer) == 1_000_000
+    monkeypatch.setenv("APE_ACCOUNTS_minter_PASSPHRASE", "another one")
+    assert "the passphrase is wrong" in terminal.refused(line)
+
+
+def test_find_signer__key_in_place_of_an_alias__is_not_repeated(terminal):
+    said = terminal.refused(f"dev mint --to TEST::1 --dollars 1 --account 0x{'ab' * 32}")
+
+    assert "named by its alias" in said
+    assert "abab" not in said
+
+
+def test_find_signer__test_accounts__are_those_of_ape_and_anvil(deployer, newcomer):
+    assert [accounts.find_signer(f"TEST::{n}").address for n in (0, 19)] == [deployer, newcomer]
+
+
+def test_send__well_known_key_off_the_local_chain__is_refused(record, deployer, monkeypatch):
+    monkeypatch.setattr("rackstream.keys.LOCAL_CHAIN_ID", 1)
+
+    with pytest.raises(KeyRefused, match="well-known test account"):
+        record.send(deployer, mint, WELL_KNOWN_ACCOUNTS[1], 1)
+
+
+@pytest.mark.parametrize("is_connected", [True, False])
+def test_ape_signer__account_of_a_plugin__sends_with_or_without_apes_connection(
+    record, deployer, holder, monkeypatch, is_connected
+):
+    """A test account stands in for a hardware wallet: ape's plugins have the same interface."""
+    monkeypatch.setattr("rackstream.deployment.record.signer_of", network._ApeSigner)
+    if not is_connected:
+        ethereum = network.networks.ethereum
+        unconnected = type("Networks", (), {"active_provider": None, "ethereum": ethereum})
+        monkeypatch.setattr(network, "networks", unconnected)
+
+    record.send(deployer, mint, holder.address, 7)
+
+    assert record.system().stablecoin.balanceOf(holder) == 7

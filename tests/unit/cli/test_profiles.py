@@ -1,0 +1,110 @@
+"""Profiles, and how a command chooses its chain."""
+
+import json
+import shlex
+import stat
+
+import pytest
+from ape import chain
+from click.testing import CliRunner
+
+from rackstream.cli.root import rackstream
+from rackstream.kit.cli import profiles
+from rackstream.kit.cli.connection import choose_connection
+
+MINT = "dev mint --to TEST::11 --dollars 5 --dry-run"
+NOTHING = dict.fromkeys(("profile", "rpc_url", "network", "deployments", "account"))
+
+
+@pytest.fixture(autouse=True)
+def _home(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    for name in ("RPC_URL", "CHAIN_ID", "DEPLOYMENTS_DIR"):
+        monkeypatch.delenv(f"RACKSTREAM_{name}", raising=False)
+
+
+def run(line):
+    return CliRunner(mix_stderr=False).invoke(rackstream, shlex.split(line), catch_exceptions=False)
+
+
+def test_command__no_profile__stops_and_says_how_to_make_one():
+    result = run(MINT)
+
+    assert result.exit_code == 1
+    assert "`rackstream up`" in result.stderr
+    assert "`rackstream profile add" in result.stderr
+
+
+def test_profile_add__then_a_command__needs_no_option(record):
+    url = chain.provider.http_uri
+    run(f"profile add mine --rpc-url {url}/?key=SECRET --deployments {record.directory}")
+
+    assert "On the local chain, as 0x" in run(MINT).stderr
+    assert stat.S_IMODE(profiles.path().stat().st_mode) == 0o600
+    (listed,) = json.loads(run("profile list --json").stdout)
+    assert (listed["name"], listed["inUse"], listed["chainId"]) == ("mine", True, 31337)
+    assert "SECRET" not in run("profile view").stdout + run("profile list").stdout
+    run("profile remove mine")
+    assert "no chain is chosen" in run(MINT).stderr
+
+
+def test_profile__node_of_another_chain__is_refused(record):
+    profiles.add("base", profiles.Profile(chain.provider.http_uri, 8453, str(record.directory)))
+
+    assert "serves chain 31337, expected chain 8453" in run(MINT).stderr
+
+
+def test_choose_connection__option_environment_profile__in_this_order(monkeypatch):
+    profiles.add("other", profiles.Profile("https://other", 2, "/other"))
+    profiles.add("mine", profiles.Profile("https://mine", 1, "/mine", "me"))
+
+    def chosen(**options):
+        found = choose_connection(**NOTHING | options)
+        return list(found.urls), found.deployments, found.account
+
+    assert chosen() == (["https://mine"], "/mine", "me")
+    monkeypatch.setenv("RACKSTREAM_RPC_URL", "https://a, https://b")
+    # The profile's account and record belong to its own chain.
+    assert chosen() == (["https://a", "https://b"], "deployments", None)
+    assert chosen(network="base:sepolia:https://c")[0] == ["https://c"]
+    assert chosen(profile="other") == (["https://other"], "/other", None)
+    run("profile use other")
+    monkeypatch.delenv("RACKSTREAM_RPC_URL")
+    assert chosen()[0] == ["https://other"]
+
+
+def test_complete_hints__given_options__are_repeated_without_secrets():
+    def hint(**options):
+        return choose_connection(**NOTHING | options).complete_hints("`rackstream cluster list`")
+
+    assert hint(rpc_url="http://127.0.0.1:1", deployments="my records") == (
+        "`rackstream cluster list --rpc-url http://127.0.0.1:1 --deployments 'my records'`"
+    )
+    assert "SECRET" not in hint(rpc_url="https://node/SECRET")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"{MINT} --rpc-url wss://127.0.0.1:1/SECRET",
+        f"{MINT} --network ethereum:local:wss://127.0.0.1:1/SECRET",
+        "run status --network ethereum:local:wss://127.0.0.1:1/SECRET",
+        "run status --network=ws://127.0.0.1:1/SECRET",
+        "console --network ethereum:local:wss://127.0.0.1:1/SECRET",
+    ],
+)
+def test_command__websocket_url__is_refused_before_any_node_is_chosen(line, monkeypatch):
+    monkeypatch.setattr("rackstream.deployment.ape_project.configure", lambda: None)
+
+    result = run(line)
+
+    assert result.exit_code == 1
+    assert "must begin with http" in result.stderr
+    assert "SECRET" not in result.stderr
+
+
+def test_load__damaged_file__names_it():
+    profiles.path().parent.mkdir()
+    profiles.path().write_text('{"profiles": []}')
+
+    assert f"{profiles.path()} cannot be read" in run("profile list").stderr

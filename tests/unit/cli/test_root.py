@@ -1,0 +1,106 @@
+"""The command `rackstream`: help, suggestions, completion, and the sentences of all errors."""
+
+import os
+import re
+import subprocess
+import sys
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from rackstream.chain.abi import raw_abis
+from rackstream.chain.explain import explain, known_reverts
+from rackstream.cli.root import COMMANDS, HELP, rackstream
+from rackstream.cli.spellings import OLD_SPELLINGS
+from rackstream.errors import ContractReverted
+from tests.support.command_tree import find_command, verbs
+
+INTERNAL = {
+    # Only a constructor, another contract of ours or a hand-made call can cause these.
+    "AccessManagedInvalidAuthority", "AccessManagerBadConfirmation",
+    "AccessManagerInvalidInitialAdmin", "AccessManagerLockedFunction",
+    "AccessManagerUnauthorizedConsume", "AddressEmptyCode", "CheckpointUnorderedInsertion",
+    "Create2EmptyBytecode", "ERC20InvalidApprover", "ERC20InvalidSender", "ERC5805FutureLookup",
+    "FailedCall", "FailedDeployment", "InsufficientBalance", "InvalidShortString",
+    "ReentrancyGuardReentrantCall",
+}  # fmt: skip
+
+
+def test_help__names_every_command_once_on_one_screen():
+    text = CliRunner().invoke(rackstream, ["--help"]).output
+
+    named = [name for rows in HELP.values() for names in rows for name in names.split(", ")]
+    assert sorted(named) == sorted(COMMANDS)
+    assert len(text.splitlines()) <= 32
+    assert max(map(len, text.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("clustr", "rackstream cluster"),
+        ("claim", "rackstream income claim"),
+        ("register-cluster", "rackstream cluster register"),
+        ("platform pasue", "rackstream platform pause"),
+    ],
+)
+def test_command__mistyped_or_old_name__suggests_the_right_one(typed, meant):
+    result = CliRunner().invoke(rackstream, typed.split())
+
+    assert result.exit_code == 2
+    assert f"Did you mean `{meant}`" in result.output
+
+
+def test_old_spellings__each__names_a_command():
+    for spelling in OLD_SPELLINGS.values():
+        assert find_command(spelling.now.split())[1] == [], spelling
+
+
+def test_verbs__each__has_help_and_no_option_twice():
+    for path, command in verbs():
+        options = [flag for part in command.params for flag in part.opts]
+        assert command.help, path
+        assert len(options) == len(set(options)), path
+        assert "Usage" in command.get_help(click.Context(command))
+
+
+def test_completion__verbs_and_options__imports_no_chain_code():
+    program = (
+        "import sys; from rackstream.__main__ import main; main([]);"
+        "from tests.support.command_tree import verbs; list(verbs());"
+        "print([name for name in ('ape', 'web3', 'aiohttp', 'eth_abi') if name in sys.modules])"
+    )
+    typed = {"COMP_WORDS": "rackstream income cl", "COMP_CWORD": "2"}
+    environment = os.environ | typed | {"_RACKSTREAM_COMPLETE": "bash_complete"}
+
+    done = subprocess.run(
+        [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=True
+    )
+
+    assert done.stdout.split() == ["plain,claim", "plain,claim-proceeds", "[]"]
+    assert "_RACKSTREAM_COMPLETE" in CliRunner().invoke(rackstream, ["completion", "zsh"]).output
+
+
+def _example(parameter):
+    kind = parameter["type"]
+    if kind.startswith(("uint", "int")):
+        return 1
+    return {"address": "0x" + "11" * 20, "bool": True, "string": "text"}.get(kind, "0x" + "00" * 32)
+
+
+def test_explain__every_error_of_the_contracts__has_a_sentence_that_fits_its_fields():
+    errors = {
+        entry["name"]: {part["name"]: _example(part) for part in entry["inputs"]}
+        for abi in raw_abis().values()
+        for entry in abi
+        if entry["type"] == "error"
+    }
+
+    assert errors.keys() - known_reverts().keys() <= INTERNAL
+    assert known_reverts().keys() - errors.keys() == {"Error", "Panic", "NoReason"}
+    for name in errors.keys() & known_reverts().keys():
+        explained = explain(ContractReverted(name, errors[name]))
+        assert re.search(r"[.)]$", explained.sentence), name
+        if explained.hint is not None:
+            assert not isinstance(find_command(explained.hint.split()[1:])[0], click.Group), name

@@ -1,0 +1,44 @@
+"""Deployment records on nodes that have dropped old transactions or blocks, and on explorers."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from rackstream.chain.node import Node
+from rackstream.chain.verification import HistoryMissing
+
+
+def forget(monkeypatch, *, blocks):
+    """Like geth without its index of transactions; with `blocks`, also without old blocks."""
+    post = Node._post
+
+    async def forgetful(node, method, parameters):
+        is_old_block = method == "eth_getBlockByNumber" and parameters[1]
+        if method == "eth_getTransactionByHash" or (blocks and is_old_block):
+            return {"jsonrpc": "2.0", "id": 1, "result": None}
+        return await post(node, method, parameters)
+
+    monkeypatch.setattr(Node, "_post", forgetful)
+
+
+def test_verify__node_without_old_transactions__reads_the_recorded_blocks(record, monkeypatch):
+    forget(monkeypatch, blocks=False)
+
+    assert record.findings() == []
+
+
+def test_verify__node_without_old_blocks__says_so_and_blames_no_record(record, monkeypatch):
+    forget(monkeypatch, blocks=True)
+
+    with pytest.raises(HistoryMissing, match="lacks the history of block"):
+        record.verify()
+    record.verify(sources=False)
+
+
+def test_export_sources__deployment__has_a_folder_for_each_contract(record, terminal, tmp_path):
+    document = terminal.json(f"platform export-sources --out {tmp_path}")
+
+    assert (len(document["folders"]), document["skipped"]) == (len(record.contracts()), [])
+    request = json.loads((Path(document["folders"][0]) / "sourcify.json").read_text())
+    assert request["contractIdentifier"].endswith(":Authority")
