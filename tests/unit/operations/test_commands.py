@@ -12,6 +12,7 @@ from ape.exceptions import AccountsError, ContractLogicError
 from click.testing import CliRunner
 
 from rackstream.chain.roles import name_of
+from rackstream.cli.legacy.run import old_command
 from rackstream.demo.command import cli as demo
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import holders_of
@@ -30,9 +31,7 @@ from rackstream.operations.commands import (
     pay,
     quote,
     refund,
-    register_cluster,
 )
-from tests.support.offered import SPONSORS_FILE
 
 OWN = "0x00000000000000000000000000000000000000AA"
 
@@ -118,7 +117,7 @@ def test_wallet__neither__is_refused(text: str) -> None:
         Wallet().convert(text, None, None)
 
 
-@pytest.mark.parametrize("command", [demo, up, issue_shares.cli, register_cluster.cli])
+@pytest.mark.parametrize("command", [demo, up, issue_shares.cli, old_command("register_cluster")])
 def test_input_file__home_directory__is_expanded(
     command: click.Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -156,17 +155,6 @@ def test_amount_options__ambiguous_comma__is_a_usage_error_with_both_readings(
     assert done.exit_code == 2
     assert f"Invalid value for '{option}'" in done.output
     assert "'2,75', expected 2.75 or 275" in done.output
-
-
-def test_register_cluster__file_with_an_offering__names_the_right_command(tmp_path: Path) -> None:
-    path = tmp_path / "cluster.toml"
-    path.write_text(SPONSORS_FILE)
-    path.with_name("prospectus.pdf").write_bytes(b"the prospectus")
-
-    done = CliRunner().invoke(register_cluster.cli, ["--file", str(path)])
-
-    assert done.exit_code == 2
-    assert "use `rackstream run offer`" in done.output
 
 
 def test_refund__everybody_and_one_investor__is_a_usage_error(holder: AccountAPI) -> None:

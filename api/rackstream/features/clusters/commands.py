@@ -2,6 +2,370 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
 from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import InputFile, Reference, UtcTime, Wallet, cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.features.clusters.spec_changes import Change
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
 
 cluster = Noun("cluster", "See clusters; register, run and retire them.")
+
+ISSUER_OR_TRUSTEE: Final = "the cluster's issuer; if its shares were offered, its trustee"
+
+manifest_option: Final = click.option(
+    "--gpus", "manifest", type=InputFile(), help="The GPU manifest (gpus.json)."
+)
+reporter_option: Final = click.option(
+    "--reporter", metavar="URL", help="A reporter, which gets the GPU manifest and passes it on."
+)
+set_option: Final = click.option(
+    "--set",
+    "changes",
+    multiple=True,
+    metavar="FIELD=VALUE",
+    help="Set a field, named as in a cluster's file. Repeatable.",
+)
+replace_option: Final = click.option(
+    "--replace",
+    "pairs",
+    type=(str, str),
+    multiple=True,
+    metavar="OLD NEW",
+    help="UUIDs of a broken GPU and of the one in its place. Changes the manifest too. Repeatable.",
+)
+wallet_option: Final = click.option(
+    "--wallet", type=Wallet(), required=True, help="Wallet with which the customer pays."
+)
+since_option: Final = click.option(
+    "--since", type=UtcTime(), help="Start of the relation, in UTC. Default: now."
+)
+document_option: Final = click.option(
+    "--document",
+    type=Reference(),
+    default=bytes(32),
+    help="Document about the relation: its SHA-256, or a text of up to 32 bytes.",
+)
+
+
+@cluster.sends("register", signer="the registrar", deploys=True, check="sources")
+@click.option("--file", "path", type=InputFile(), help="The cluster's file, in TOML or JSON.")
+@set_option
+@click.option("--issuer", type=Wallet(), help="Default: the file's issuer, or else the registrar.")
+@reporter_option
+async def register(
+    run: Run,
+    path: Path | None,
+    changes: tuple[str, ...],
+    issuer: Address | None,
+    reporter: str | None,
+) -> None:
+    """Register a cluster with its share and open its funding.
+
+    docs/cluster.md describes the file. Run the command again to continue a registration that was
+    interrupted, or whose last steps a Safe has executed.
+    """
+    from rackstream.errors import host_of
+    from rackstream.features.clusters import cluster_file, gpu_manifests, plans
+    from rackstream.features.clusters.reader.registry import find_registered
+
+    if path is None and not changes:
+        raise click.UsageError("name the cluster's file with --file")
+    file = cluster_file.read(path, changes)
+    for warning in file.warnings():
+        run.warn(f"warning: {warning}")
+    if file.offering is not None:
+        raise click.UsageError(
+            "the file's shares are to be offered ([offering]): use `rackstream offering create`"
+        )
+    if reporter is not None and file.gpus is None:
+        raise click.UsageError("--reporter needs gpuManifest in the cluster's file")
+    platform, who = run.platform, issuer or file.issuer or run.address
+    sent = await run.send(lambda: plans.register(platform, run.address, file, who))
+    cluster_id = await find_registered(platform, file, who)
+    assert cluster_id is not None
+    share = await platform.share(cluster_id)
+    run.say(
+        f"cluster {cluster_id}: share {share.address}, issuer {who}",
+        clusterId=cluster_id,
+        share=share.address,
+        issuer=who,
+    )
+    if not sent:
+        run.say(f"was already registered, as “{await share.name()}” ({await share.symbol()})")
+    if file.gpus is None or run.mode.dry_run:
+        return
+    if reporter is None:
+        run.warn("Reporters need the GPU manifest: repeat the command with --reporter URL")
+    else:
+        gpu_manifests.submit(reporter, file.gpus)
+        run.say(f"{host_of(reporter)} has the GPU manifest and passes it on")
+
+
+@cluster.sends("appoint", signer="the issuer; for a trustee, the registrar")
+@cluster_argument
+@click.option(
+    "--power",
+    type=click.Choice(["operator", "transfer-agent", "trustee"]),
+    required=True,
+    help="The office.",
+)
+@click.option("--who", type=Wallet(), required=True, help="The appointed account.")
+async def appoint(run: Run, cluster_id: int, power: str, who: Address) -> None:
+    """Appoint a cluster's operator, transfer agent or trustee."""
+    from rackstream.chain import roles
+    from rackstream.features.clusters import plans
+
+    number = {
+        "operator": roles.OPERATOR,
+        "transfer-agent": roles.TRANSFER_AGENT,
+        "trustee": roles.TRUSTEE,
+    }[power]
+    if await run.send(await plans.appoint(run.platform, run.address, cluster_id, number, who)):
+        run.say(f"{who} is now {roles.name_of(roles.over(number, cluster_id))}")
+
+
+@cluster.sends("go-live", signer=ISSUER_OR_TRUSTEE)
+@cluster_argument
+@click.option(
+    "--certificate",
+    type=Reference(),
+    help="If the shares were offered: the SHA-256 of the document that certifies the installed"
+    " hardware, or a text of up to 32 bytes.",
+)
+@click.option(
+    "--reporter",
+    metavar="URL",
+    help="A reporter. The cluster goes live only if it has the cluster's GPU manifest.",
+)
+@manifest_option
+async def go_live(
+    run: Run,
+    cluster_id: int,
+    certificate: bytes | None,
+    reporter: str | None,
+    manifest: Path | None,
+) -> None:
+    """Take a cluster live: measuring and costs begin with the next full hour.
+
+    Reporters measure only GPUs whose manifest they have. Run the command again with --reporter and
+    --gpus to submit the manifest later.
+    """
+    from rackstream.features.clusters import gpu_manifests, plans
+    from rackstream.features.clusters.reader.registry import late_test_warning
+    from rackstream.formatting import utc
+    from rackstream.types import EPOCH_SECONDS
+
+    if manifest is not None and reporter is None:
+        raise click.UsageError("--gpus needs --reporter")
+    try:
+        plan = await plans.go_live(run.platform, run.address, cluster_id, certificate)
+    except plans.CertificateMismatch as error:
+        raise click.UsageError(error.message) from None
+    if reporter is None:
+        run.warn("To check that reporters have the GPU manifest, add --reporter URL.")
+    elif manifest is not None and run.mode.dry_run:
+        gpu_manifests.read(manifest, cluster_id)
+    else:
+        gpu_manifests.require(reporter, cluster_id, manifest)
+    sent = await run.send(plan)
+    epoch = (await run.platform.cluster(cluster_id)).first_epoch
+    state = "is now" if sent else "was already"
+    run.say(f"cluster {cluster_id} {state} live; first measured epoch: {epoch}", firstEpoch=epoch)
+    run.warn(f"That hour begins on {utc(epoch * EPOCH_SECONDS)}.")
+    if sent and (warning := await late_test_warning(run.platform, cluster_id)):
+        run.say(warning)
+
+
+@cluster.sends("suspend", signer="the registrar")
+@cluster_argument
+async def suspend(run: Run, cluster_id: int) -> None:
+    """Stop the sale of a cluster's inference. Measuring, costs and income go on."""
+    from rackstream.features.clusters import plans
+
+    if await run.send(await plans.suspend(run.platform, run.address, cluster_id)):
+        run.say(f"cluster {cluster_id} is now suspended")
+
+
+@cluster.sends("resume", signer="the registrar")
+@cluster_argument
+async def resume(run: Run, cluster_id: int) -> None:
+    """End a cluster's suspension."""
+    from rackstream.features.clusters import plans
+
+    if await run.send(await plans.resume(run.platform, run.address, cluster_id)):
+        run.say(f"cluster {cluster_id} is live again")
+
+
+@cluster.sends("retire", signer="the cluster's issuer")
+@cluster_argument
+async def retire(run: Run, cluster_id: int) -> None:
+    """Retire a cluster for good and close its share's books.
+
+    Afterwards shares cannot be transferred. Their holders can still claim income and proceeds.
+    """
+    from rackstream.features.clusters import plans
+
+    if await run.send(await plans.retire(run.platform, run.address, cluster_id)):
+        run.say(f"cluster {cluster_id}: retired, books closed")
+
+
+spec = cluster.noun("spec", "Change a cluster's GPUs, costs or reserve.")
+
+
+@spec.reads("view")
+@cluster_argument
+async def view_spec(run: Run, cluster_id: int) -> None:
+    """Show the scheduled change of a cluster's specification."""
+    from rackstream.features.clusters import schemas, spec_changes
+
+    change = await spec_changes.scheduled(run.platform, cluster_id)
+    lines = change.describe() if change else [f"cluster {cluster_id}: no change is scheduled"]
+    run.show(schemas.scheduled_change(cluster_id, change), *lines)
+
+
+@spec.sends("schedule", signer=ISSUER_OR_TRUSTEE)
+@cluster_argument
+@manifest_option
+@replace_option
+@set_option
+@click.option("--start", type=UtcTime(), help="In UTC. Default: as soon as allowed.")
+@reporter_option
+async def schedule_spec(
+    run: Run,
+    cluster_id: int,
+    manifest: Path | None,
+    pairs: tuple[tuple[str, str], ...],
+    changes: tuple[str, ...],
+    start: int | None,
+    reporter: str | None,
+) -> None:
+    """Schedule a change, such as another GPU in the place of a broken one.
+
+    A change that cannot cost the holders anything needs a full hour's notice, any other seven days.
+    """
+    from rackstream.features.clusters import gpu_manifests, plans
+
+    change = await wanted_change(run, cluster_id, manifest, pairs, changes, start, reporter)
+    plan = await plans.schedule_spec(run.platform, run.address, change)
+    later = [f"Write the new GPUs to {manifest}."] if pairs else []
+    later += ["Submit the manifest to the reporter."] if reporter else []
+    await run.send(replace(plan, later=later))
+    if change.fields:
+        run.say("\n".join(change.describe()), fromEpoch=change.from_epoch)
+    else:
+        run.say(f"cluster {cluster_id} has this specification already")
+    if change.gpus is None or manifest is None or run.mode.dry_run:
+        return
+    if pairs:
+        gpu_manifests.write(manifest, change.gpus)
+        run.say(f"{manifest} has the new GPUs")
+    if reporter is None:
+        run.say("Submit the manifest to a reporter: repeat the command with --reporter URL")
+    else:
+        gpu_manifests.submit(reporter, change.gpus)
+        run.say("the reporter has the manifest")
+
+
+async def wanted_change(
+    run: Run,
+    cluster_id: int,
+    manifest: Path | None,
+    pairs: tuple[tuple[str, str], ...],
+    changes: tuple[str, ...],
+    start: int | None,
+    reporter: str | None,
+) -> Change:
+    """The change that the options of `spec schedule` describe."""
+    from rackstream.features.clusters import gpu_manifests, spec_changes
+
+    if manifest is None and (pairs or reporter):
+        raise click.UsageError("--replace and --reporter need --gpus")
+    if manifest is None and not changes:
+        raise click.UsageError("name the change with --gpus or --set")
+    return await spec_changes.prepare(
+        run.platform,
+        cluster_id,
+        spec_changes.parse_changes(changes),
+        start or 0,
+        gpu_manifests.read(manifest, cluster_id) if manifest else None,
+        pairs,
+        # The manifest of a change that is in force can still be submitted.
+        may_be_present=reporter is not None,
+    )
+
+
+@spec.sends("cancel", signer=ISSUER_OR_TRUSTEE)
+@cluster_argument
+async def cancel_spec(run: Run, cluster_id: int) -> None:
+    """Cancel the scheduled change."""
+    from rackstream.features.clusters import plans, spec_changes
+
+    change = await spec_changes.scheduled(run.platform, cluster_id)
+    await run.send(await plans.cancel_spec(run.platform, run.address, cluster_id))
+    run.say(f"cluster {cluster_id}: cancelled, the specification stays as it is")
+    if change is not None and "gpuSetRoot" in change.fields:
+        run.say("Go on with the GPU manifest from before the change")
+
+
+@spec.sends("apply", signer="anybody")
+@cluster_argument
+async def apply_spec(run: Run, cluster_id: int) -> None:
+    """Book costs up to the newest specification, and apply its reserve terms."""
+    from rackstream.features.clusters import plans
+
+    sent = await run.send(await plans.apply_spec(run.platform, run.address, cluster_id))
+    # Without an earlier distribution, the same transaction applies the first specification too.
+    applied = sent.events(run.platform.waterfall, "SpecApplied")[-1].fields
+    run.say(
+        f"cluster {cluster_id}: specification of epoch {applied['specEpoch']} applied, costs booked"
+        f" up to epoch {applied['sinceEpoch']}",
+        specEpoch=applied["specEpoch"],
+    )
+
+
+related_party = cluster.noun("related-party", "Declare customers related to issuer or operator.")
+
+
+@related_party.sends("add", signer="the issuer, the registrar or the customer")
+@cluster_argument
+@wallet_option
+@since_option
+@document_option
+async def add_related_party(
+    run: Run, cluster_id: int, wallet: Address, since: int | None, document: bytes
+) -> None:
+    """Declare that a customer is related to a cluster's issuer or operator.
+
+    `rackstream cluster quality` shows the payments of related customers separately.
+    """
+    from rackstream.features.clusters import plans
+
+    platform = run.platform
+    sent = await run.send(
+        await plans.add_related_party(platform, run.address, cluster_id, wallet, since, document)
+    )
+    (declared,) = sent.events(platform.contract("RelatedParties"))
+    epoch = declared.fields["fromEpoch"]
+    run.say(f"{wallet} is related to cluster {cluster_id} from epoch {epoch} on", fromEpoch=epoch)
+
+
+@related_party.sends("end", signer="the registrar")
+@cluster_argument
+@wallet_option
+@document_option
+async def end_related_party(run: Run, cluster_id: int, wallet: Address, document: bytes) -> None:
+    """End a customer's relation after the running hour."""
+    from rackstream.features.clusters import plans
+
+    await run.send(
+        await plans.end_related_party(run.platform, run.address, cluster_id, wallet, document)
+    )
+    run.say(f"{wallet} is no longer related to cluster {cluster_id} from the next hour on")

@@ -75,6 +75,14 @@ def read(path: Path, cluster_id: int) -> GpuSet:
     return gpus
 
 
+def write(path: Path, gpus: GpuSet) -> None:
+    """Replace a manifest's file, so that an interrupted command leaves the old or the new one."""
+    target = path.resolve()
+    fresh = target.with_name(f"{target.name}.new")
+    fresh.write_text(gpus.to_manifest() + "\n", encoding="utf-8")
+    fresh.replace(target)
+
+
 def require(url: str, cluster_id: int, path: Path | None) -> None:
     """Make sure that the reporter at `url` has the cluster's GPU manifest, from the file if given.
 

@@ -9,6 +9,7 @@ from pydantic import Field
 from rackstream.chain.views import Block
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.clusters.reader.figures import ClusterPage, Rate
+from rackstream.features.clusters.spec_changes import Change, Spec, shown
 from rackstream.schemas import (
     Account,
     AnswerBlock,
@@ -141,3 +142,34 @@ def income_rates(rates: Iterable[Rate]) -> list[IncomeRate]:
         IncomeRate.model_validate({"from": since, "usd18_per_second": str(int(usd6 * _USD18))})
         for since, usd6 in rates
     ]
+
+
+class ChangedField(Model):
+    field: str = Field(description="As in a cluster's file.", examples=["tariffUsd6PerKwh"])
+    before: str
+    after: str
+
+
+class ScheduledChange(Model):
+    cluster_id: int
+    from_epoch: int | None = Field(description="null if no change is scheduled.")
+    changes: list[ChangedField]
+
+
+def scheduled_change(cluster_id: int, change: Change | None) -> ScheduledChange:
+    if change is None:
+        return ScheduledChange(cluster_id=cluster_id, from_epoch=None, changes=[])
+
+    def plain(field: str, spec: Spec) -> str:
+        return str(spec[field]) if isinstance(spec[field], int) else shown(field, spec)
+
+    return ScheduledChange(
+        cluster_id=cluster_id,
+        from_epoch=change.from_epoch,
+        changes=[
+            ChangedField(
+                field=field, before=plain(field, change.before), after=plain(field, change.after)
+            )
+            for field in change.fields
+        ],
+    )

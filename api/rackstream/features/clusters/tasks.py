@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from rackstream.features.clusters.plans import apply_spec_step
 from rackstream.kit.tasks import Task, TaskFinder
 
 
@@ -9,8 +10,7 @@ class SpecTasks(TaskFinder):
     async def due(self) -> list[Task]:
         waterfall, tasks = self.platform.waterfall, []
         for cluster_id in await self.context.clusters():
-            text = f"Apply the new specification of cluster {cluster_id}."
-            step = waterfall.step("applySpec", cluster_id, text=text)
+            step = apply_spec_step(self.platform, cluster_id)
             if await self.context.simulate(step) is None:
                 continue
             if (await waterfall.state(cluster_id)).received:

@@ -1,4 +1,4 @@
-"""gpu_manifests.py: how `register_cluster` and `go_live` give a reporter the GPU manifest."""
+"""gpu_manifests.py: how `cluster register` and `go-live` give a reporter the GPU manifest."""
 
 from __future__ import annotations
 

@@ -20,7 +20,8 @@ from rackstream.deployment.financing_contracts import NoVehicle, deploy_vehicle,
 from rackstream.deployment.record import Record
 from rackstream.deployment.role_holders import members_of
 from rackstream.errors import ConfigurationError, DeploymentError, InvalidInput, RackstreamError
-from rackstream.features.clusters import cluster_file
+from rackstream.features.clusters import cluster_file, spec_changes
+from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.formatting import utc
@@ -28,7 +29,6 @@ from rackstream.operations import clusters, orders
 from rackstream.operations.commands import borrow as borrow_command
 from rackstream.operations.commands import refund as refund_command
 from rackstream.operations.commands import subscribe as subscribe_command
-from rackstream.operations.lifecycle import specifications
 from rackstream.operations.raising import offering_views, sale, subscriptions
 from rackstream.operations.raising.offering_refusals import OfferingRefused
 from tests.support.offered import SPONSORS_FILE
@@ -499,8 +499,8 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     vehicle = vehicle_of(record, offered)
     with pytest.raises(OfferingRefused, match="serial numbers are not registered yet"):
         sale.go_live(record, vehicle, offered, b"\x33" * 32, trustee)
-    change, _ = specifications.plan(system, offered, {"gpuSetRoot": b"\x11" * 32})
-    specifications.schedule(system, change, trustee, vehicle)
+    change = record.read(lambda on: spec_changes.prepare(on, offered, {"gpuSetRoot": b"\x11" * 32}))
+    record.send(trustee, cluster_plans.schedule_spec, change)
     travel_to_epoch(change.from_epoch)
     assert sale.go_live(record, vehicle, offered, b"\x33" * 32, trustee)
     assert not sale.go_live(record, vehicle, offered, b"\x33" * 32, trustee)
@@ -539,9 +539,9 @@ def test_warn_of_late_test__live_in_the_last_hours__names_the_date_to_postpone(
     terms = offering_views.read_offering(record, offered).terms
     travel_to(terms.closes_at)
     sale.allot(record, offered, keeper)
-    system, vehicle = record.system(), vehicle_of(record, offered)
-    change, _ = specifications.plan(system, offered, {"gpuSetRoot": b"\x11" * 32})
-    specifications.schedule(system, change, trustee, vehicle)
+    vehicle = vehicle_of(record, offered)
+    change = record.read(lambda on: spec_changes.prepare(on, offered, {"gpuSetRoot": b"\x11" * 32}))
+    record.send(trustee, cluster_plans.schedule_spec, change)
     travel_to(terms.deliver_by - 2 * EPOCH_SECONDS)
     assert sale.go_live(record, vehicle, offered, b"\x33" * 32, trustee)
 

@@ -1,0 +1,79 @@
+"""Sentences for the errors of ClusterRegistry and RelatedParties."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from rackstream.chain.explain import Reverts
+from rackstream.chain.views import ClusterStatus
+from rackstream.formatting import utc
+from rackstream.types import EPOCH_SECONDS
+
+_UNKNOWN: Final = ("Cluster {clusterId} does not exist.", "rackstream cluster list")
+
+
+def _hour(epoch: int) -> str:
+    return utc(epoch * EPOCH_SECONDS)
+
+
+def _wrong_status(error: Mapping[str, Any]) -> str:
+    names = {int(status): status.name.lower() for status in ClusterStatus}
+    status, required = (names.get(error[field], "unknown") for field in ("status", "required"))
+    return f"Cluster {error['clusterId']} has the status “{status}”, and this needs “{required}”."
+
+
+REVERTS: Final[Reverts] = {
+    "ClusterRegistry_UnknownCluster": _UNKNOWN,
+    "ClusterRegistry_WrongStatus": _wrong_status,
+    "ClusterRegistry_SpecOutOfRange": (
+        "{field} is {value:,}. It must be between {minimum:,} and {maximum:,}."
+    ),
+    "ClusterRegistry_SpecTextInvalid": "{field} must be 1 to 31 printable ASCII characters.",
+    "ClusterRegistry_AuthorisedSharesOutOfRange": (
+        "authorisedShares is {value:shares}. It must be between {minimum:shares} and"
+        " {maximum:shares}."
+    ),
+    "ClusterRegistry_SpecTooEarly": lambda error: (
+        f"The change needs more notice. It can start on {_hour(error['earliest'])}, not on"
+        f" {_hour(error['fromEpoch'])}."
+    ),
+    "ClusterRegistry_SpecAlreadyScheduled": (
+        lambda error: (
+            f"Another change of cluster {error['clusterId']} is scheduled for"
+            f" {_hour(error['fromEpoch'])}."
+        ),
+        "rackstream cluster spec view {clusterId}",
+    ),
+    "ClusterRegistry_NoSpecScheduled": "No change of cluster {clusterId} is scheduled.",
+    "ClusterRegistry_ShareAlreadyRegistered": "Cluster {clusterId} already has the share {share}.",
+    "ClusterRegistry_ShareOfAnotherCluster": (
+        "The share {share} belongs to cluster {shareClusterId}, not to cluster {clusterId}."
+    ),
+    "ClusterRegistry_NoShareRegistered": (
+        "Cluster {clusterId} has no share yet: its registration is not complete."
+    ),
+    "ClusterRegistry_NoSharesIssued": (
+        "Cluster {clusterId} cannot go live before shares are issued.",
+        "rackstream share issue --help",
+    ),
+    "ClusterRegistry_NotTheIssuer": "The issuer of cluster {clusterId} is {issuer}, not {account}.",
+    "ClusterRegistry_ZeroAddress": "An issuer or share cannot be the zero address.",
+    "RelatedParties_ZeroAddress": "A related party cannot be the zero address.",
+    "RelatedParties_UnknownCluster": _UNKNOWN,
+    "RelatedParties_NotADeclarer": (
+        "{caller} cannot declare this relation. Only {account} itself, the issuer of cluster"
+        " {clusterId} or the registrar can."
+    ),
+    "RelatedParties_NotEarlier": lambda error: (
+        f"This wallet is already related since {_hour(error['limit'])}. Only an earlier start can"
+        " be declared."
+    ),
+    "RelatedParties_Overlap": lambda error: (
+        f"This overlaps an earlier relation. A new one can start on {_hour(error['limit'])}."
+    ),
+    "RelatedParties_InTheFuture": lambda error: (
+        f"A relation cannot start in the future. The latest start is {_hour(error['limit'])}."
+    ),
+    "RelatedParties_NotRelated": "{account} has no ongoing relation to cluster {clusterId}.",
+}

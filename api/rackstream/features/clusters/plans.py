@@ -1,0 +1,276 @@
+"""Plans for a cluster's life: registration, offices, going live, changes and retirement.
+
+The issuer of an offered cluster is its Vehicle. The trustee then takes it live and changes its
+specification through the Vehicle; everything else needs the consent of its offices.
+"""
+
+from __future__ import annotations
+
+from rackstream.chain import deployments, recording, roles, verification
+from rackstream.chain.deployments import SHARE
+from rackstream.chain.plan import Plan, Step, simulate
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterStatus
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.errors import Conflict, Incoherent, NotFound
+from rackstream.features.clusters import spec_changes
+from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
+from rackstream.features.clusters.reader.registry import find_registered, find_vehicle
+from rackstream.features.clusters.spec_changes import Change, shown
+from rackstream.formatting import shares, utc
+from rackstream.types import Address
+
+
+class CertificateMismatch(Incoherent):
+    """An offered cluster needs a certificate to go live, and no other cluster takes one."""
+
+
+async def register(
+    platform: Platform,
+    sender: Address,
+    cluster: ClusterFile,
+    issuer: Address,
+    *,
+    opens_funding: bool = True,
+) -> Plan:
+    """The next stage of a registration, as the chain shows it.
+
+    1. Register the cluster, unless one has the same specification, issuer and number of shares.
+    2. Deploy its share, unless the deployment record has it.
+    3. Verify the record and register the share. Open the funding, unless an offering's terms must
+       be fixed first.
+    """
+    registry = platform.registry
+    known = await find_registered(platform, cluster, issuer)
+    cluster_id = known or await registry.cluster_count() + 1
+    _require_manifest_for(cluster, cluster_id)
+    state = await registry.cluster(known) if known else None
+    opening = None
+    if opens_funding and (state is None or state.status is ClusterStatus.PROPOSED):
+        text = f"Open the funding of cluster {cluster_id}."
+        opening = registry.step("openFunding", cluster_id, text=text)
+    if state is not None and state.share is not None:
+        return Plan.of(opening)
+
+    directory = platform.own_directory()
+    await recording.recover(platform)
+    terms = _registration_terms(cluster, issuer)
+    deploying = f"Deploy the share of cluster {cluster_id}."
+    linking = f"Register the share of cluster {cluster_id}."
+    last = [linking, *([opening.text] if opening else [])]
+    if state is None:
+        return Plan.of(
+            _registration(platform, cluster, issuer), terms=terms, later=[deploying, *last]
+        )
+    share = platform.deployment.shares.get(cluster_id)
+    if share is None:
+        extension = platform.deployment.address_of("ShareExtension")
+        creation = platform.creation(
+            SHARE, cluster.name, cluster.symbol, cluster_id, extension, text=deploying
+        )
+        return Plan.of(creation, terms=terms, later=last)
+    await verification.verify(platform, deployments.path_of(directory, platform.chain_id))
+    deployed = platform.contract(SHARE, share.address)
+    name, symbol = await deployed.read("name"), await deployed.read("symbol")
+    if (name, symbol) != (cluster.name, cluster.symbol):
+        raise Conflict(
+            f"the share of cluster {cluster_id} is already deployed as “{name}” ({symbol}), which"
+            " cannot be changed: restore this name and symbol in the cluster’s file",
+            value=cluster.symbol,
+            limit=symbol,
+        )
+    step = registry.step("registerShare", cluster_id, share.address, text=linking)
+    return Plan.of(step, opening, terms=terms)
+
+
+async def require_registrable(platform: Platform, sender: Address, cluster: ClusterFile) -> None:
+    """Raise Incoherent or ContractReverted unless `sender` could register a new cluster from this
+    file."""
+    _require_manifest_for(cluster, await platform.registry.cluster_count() + 1)
+    await simulate(platform, [_registration(platform, cluster, sender)], sender)
+
+
+def _registration(platform: Platform, cluster: ClusterFile, issuer: Address) -> Step:
+    arguments = (issuer, cluster.authorised_shares, cluster.spec)
+    return platform.registry.step("registerCluster", *arguments, text="Register the cluster.")
+
+
+def _registration_terms(cluster: ClusterFile, issuer: Address) -> list[str]:
+    return [
+        f"{issuer} can issue up to {shares(cluster.authorised_shares)} shares named"
+        f" “{cluster.name}” ({cluster.symbol}). Number, name and symbol cannot be changed.",
+        *(f"  {field}: {shown(field, cluster.spec)}" for field in SPEC_FIELDS),
+    ]
+
+
+def _require_manifest_for(cluster: ClusterFile, cluster_id: int) -> None:
+    if cluster.gpus is not None and cluster.gpus.cluster_id != cluster_id:
+        raise Incoherent(
+            f"the GPU manifest is for cluster {cluster.gpus.cluster_id}, but this cluster's id is"
+            f" {cluster_id}: correct clusterId in the manifest",
+            value=cluster.gpus.cluster_id,
+            limit=cluster_id,
+        )
+
+
+async def appoint(
+    platform: Platform, sender: Address, cluster_id: int, power: int, who: Address
+) -> Plan:
+    """Give an account one of the powers in `roles` over a cluster."""
+    vehicle = await find_vehicle(platform, cluster_id)
+    role = roles.over(power, cluster_id)
+    if await platform.authority.has_role(role, who):
+        return Plan(note=f"{who} was already {roles.name_of(role)}")
+    if vehicle is not None and power != roles.TRUSTEE:
+        option = "--operator" if power == roles.OPERATOR else "--transfer-agent"
+        raise _needs_consent(cluster_id, f"request {cluster_id} {option} {who}")
+    text = f"Make {who} {roles.name_of(role)}. Others who hold this office keep it."
+    return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text))
+
+
+async def go_live(
+    platform: Platform, sender: Address, cluster_id: int, certificate: bytes | None = None
+) -> Plan:
+    """Take a cluster live. `certificate` is the trustee's, for an offered cluster."""
+    vehicle = await find_vehicle(platform, cluster_id)
+    if vehicle is not None and certificate is None:
+        raise CertificateMismatch(
+            f"the shares of cluster {cluster_id} were offered: the trustee certifies the hardware"
+            " with --certificate"
+        )
+    if vehicle is None and certificate is not None:
+        raise CertificateMismatch(f"cluster {cluster_id} has no Vehicle: leave --certificate out")
+    if (await platform.cluster(cluster_id)).status is ClusterStatus.LIVE:
+        return Plan()
+    text = f"Take cluster {cluster_id} live."
+    terms = [
+        "Measuring and costs begin with the next full hour. Missing samples count as downtime.",
+        "No more shares can be issued.",
+    ]
+    if vehicle is None or certificate is None:
+        return Plan.of(platform.registry.step("goLive", cluster_id, text=text), terms=terms)
+    certified = (
+        f"You certify that the hardware of cluster {cluster_id} is installed, with the document"
+        f" {to_hex(certificate)}."
+    )
+    return Plan.of(vehicle.step("goLive", certificate, text=text), terms=[certified, *terms])
+
+
+async def suspend(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    if (await platform.cluster(cluster_id)).status is ClusterStatus.SUSPENDED:
+        return Plan(note=f"cluster {cluster_id} was already suspended")
+    return Plan.of(
+        platform.registry.step("suspend", cluster_id, text=f"Suspend cluster {cluster_id}."),
+        terms=["Gateways will sell none of its inference. Measuring, costs and income go on."],
+    )
+
+
+async def resume(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    if (await platform.cluster(cluster_id)).status is ClusterStatus.LIVE:
+        return Plan(note=f"cluster {cluster_id} was not suspended")
+    text = f"End the suspension of cluster {cluster_id}."
+    return Plan.of(platform.registry.step("resume", cluster_id, text=text))
+
+
+async def retire(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Retire a cluster, then close its share's books."""
+    retiring = None
+    if (await platform.cluster(cluster_id)).status is not ClusterStatus.RETIRED:
+        if await find_vehicle(platform, cluster_id) is not None:
+            raise _needs_consent(cluster_id, "wind-up --help")
+        text = f"Retire cluster {cluster_id}."
+        retiring = platform.registry.step("retire", cluster_id, text=text)
+    share = await platform.share(cluster_id)
+    if await share.read("booksClosed"):
+        return Plan(note=f"cluster {cluster_id}: was already retired, with closed books")
+    return Plan.of(
+        retiring,
+        share.step("closeBooks", text="Close the books of its share."),
+        terms=[
+            "Retiring a cluster cannot be undone. Costs end with the running hour.",
+            "Shares can no longer be transferred. Holders can still claim income and proceeds.",
+        ],
+    )
+
+
+def _needs_consent(cluster_id: int, verb: str) -> Conflict:
+    return Conflict(
+        f"the shares of cluster {cluster_id} were offered, so this needs the consent of sponsor,"
+        f" trustee and lenders: `rackstream consent {verb}`",
+        value=cluster_id,
+    )
+
+
+async def schedule_spec(platform: Platform, sender: Address, change: Change) -> Plan:
+    """Schedule a change from `spec_changes.prepare`."""
+    if change.is_scheduled or not change.fields:
+        return Plan()
+    text, arguments = "Schedule this change.", (change.from_epoch, change.after)
+    if vehicle := await find_vehicle(platform, change.cluster_id):
+        step = vehicle.step("scheduleSpec", *arguments, text=text)
+    else:
+        step = platform.registry.step("scheduleSpec", change.cluster_id, *arguments, text=text)
+    return Plan.of(step, terms=change.describe("would change"))
+
+
+async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Cancel the scheduled change. Raises NotFound if there is none.
+
+    A Waterfall of release 0.1.0 can apply the specification of a cluster's first hour early. If it
+    applied the cancelled one, the plan applies the remaining one.
+    """
+    change = await spec_changes.scheduled(platform, cluster_id)
+    if change is None:
+        raise NotFound(f"no change of cluster {cluster_id} is scheduled", value=cluster_id)
+    text = "Cancel this change."
+    if vehicle := await find_vehicle(platform, cluster_id):
+        steps = [vehicle.step("withdrawSpec", text=text)]
+    else:
+        steps = [platform.registry.step("withdrawSpec", cluster_id, text=text)]
+    applied = platform.waterfall.newest_first(
+        ["SpecApplied"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
+    )
+    newest = await anext(applied, None)
+    if newest is not None and newest.fields["specEpoch"] == change.from_epoch:
+        steps.append(apply_spec_step(platform, cluster_id))
+    return Plan(steps, terms=change.describe())
+
+
+async def apply_spec(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Book costs up to the newest specification, and apply its reserve terms."""
+    await platform.cluster(cluster_id)
+    return Plan.of(apply_spec_step(platform, cluster_id))
+
+
+def apply_spec_step(platform: Platform, cluster_id: int) -> Step:
+    text = f"Apply the new specification of cluster {cluster_id}."
+    return platform.waterfall.step("applySpec", cluster_id, text=text)
+
+
+async def add_related_party(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    wallet: Address,
+    since: int | None,
+    document: bytes,
+) -> Plan:
+    """Declare a customer related from the hour of the Unix second `since` on; by default, now."""
+    await platform.cluster(cluster_id)
+    epoch = epoch_at(await platform.now() if since is None else since)
+    text = f"Declare {wallet} related to cluster {cluster_id} from {utc(epoch_start(epoch))} on."
+    related = platform.contract("RelatedParties")
+    return Plan.of(
+        related.step("declare", cluster_id, wallet, epoch, document, text=text),
+        terms=["The declaration is public. Only the registrar can end it, and not for past hours."],
+    )
+
+
+async def end_related_party(
+    platform: Platform, sender: Address, cluster_id: int, wallet: Address, document: bytes
+) -> Plan:
+    await platform.cluster(cluster_id)
+    text = f"End the relation of {wallet} to cluster {cluster_id} after the running hour."
+    related = platform.contract("RelatedParties")
+    return Plan.of(related.step("end", cluster_id, wallet, document, text=text))

@@ -1,0 +1,56 @@
+"""What the registry says of a cluster's registration and of its issuer."""
+
+from __future__ import annotations
+
+from rackstream.chain.contracts import Contract
+from rackstream.chain.deployments import OFFERING
+from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.clusters.cluster_file import SPEC_FIELDS, ClusterFile
+from rackstream.formatting import utc
+from rackstream.types import Address
+
+
+async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Address) -> int | None:
+    """The id of the newest cluster with this specification, issuer and number of shares."""
+    wanted = (issuer, cluster.authorised_shares, [cluster.spec[field] for field in SPEC_FIELDS])
+    async for event in platform.registry.newest_first(
+        ["ClusterRegistered"], from_block=platform.block_of("ClusterRegistry")
+    ):
+        fields = event.fields
+        if (fields["issuer"], fields["authorisedShares"], list(fields["spec"])) == wanted:
+            return int(fields["clusterId"])
+    return None
+
+
+async def find_vehicle(platform: Platform, cluster_id: int) -> Contract | None:
+    """The cluster's issuer, if that is a Vehicle of this deployment. Raises UnknownCluster."""
+    await platform.cluster(cluster_id)
+    offering = platform.deployment.find(OFFERING)
+    issuer = await platform.registry.read("issuerOf", cluster_id)
+    if offering is None or not await platform.client.code_at(issuer):
+        return None
+    vehicle = platform.contract("Vehicle", issuer)
+    try:
+        return vehicle if await vehicle.read("OFFERING") == offering.address else None
+    except (ContractReverted, UndecodableAnswer):
+        # Another contract, such as a Safe.
+        return None
+
+
+async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
+    """A warning if an offered cluster's acceptance test cannot be evaluated by `deliverBy`."""
+    vehicle = await find_vehicle(platform, cluster_id)
+    if vehicle is None:
+        return None
+    window = await platform.oracle.dispute_window_seconds()
+    ends_at = epoch_end(await vehicle.read("testEndsWith")) + window
+    deliver_by = (await platform.contract(OFFERING).read("termsOf", cluster_id)).deliverBy
+    if ends_at < deliver_by:
+        return None
+    return (
+        f"Warning: the acceptance test ends on {utc(ends_at)} at the earliest. GPUs are only paid"
+        f" for if they are accepted by {utc(deliver_by)}. Sponsor and trustee can agree on a later"
+        f" date before then: `rackstream consent request {cluster_id} --deliver-by DATE`"
+    )

@@ -1,0 +1,176 @@
+"""Works out a change of a cluster's specification, such as after a broken GPU was replaced."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from rackstream.chain.plan import NEXT_BLOCK
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import text_of
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.errors import (
+    Conflict,
+    ContractReverted,
+    Duplicated,
+    Incoherent,
+    Malformed,
+    NotFound,
+)
+from rackstream.features.clusters.cluster_file import SPEC_FIELDS, TEXT_FIELDS, parse_spec_field
+from rackstream.formatting import utc
+from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Epoch
+
+Spec = Mapping[str, bytes | int]
+
+
+@dataclass(frozen=True)
+class Change:
+    """A specification that replaces another one from `from_epoch` on. `gpus` is its manifest, if
+    one was given."""
+
+    cluster_id: int
+    from_epoch: Epoch
+    before: Spec
+    after: Spec
+    is_scheduled: bool
+    gpus: GpuSet | None = None
+
+    @property
+    def fields(self) -> list[str]:
+        """The fields that change."""
+        return [field for field in SPEC_FIELDS if self.after[field] != self.before[field]]
+
+    def describe(self, verb: str = "changes") -> list[str]:
+        """The start of the change, then a line for each field."""
+        start = utc(epoch_start(self.from_epoch))
+        return [
+            f"cluster {self.cluster_id} {verb} from {start} on:",
+            *(
+                f"  {field}: {shown(field, self.before)} → {shown(field, self.after)}"
+                for field in self.fields
+            ),
+        ]
+
+
+def shown(field: str, spec: Spec) -> str:
+    """A field's value as people read it."""
+    value = spec[field]
+    if isinstance(value, int):
+        return f"{value:,}"
+    return text_of(value) if field in TEXT_FIELDS else to_hex(value)
+
+
+def parse_changes(changes: Sequence[str]) -> Spec:
+    """Fields from `FIELD=VALUE`. Raises Malformed."""
+    parsed = {}
+    for change in changes:
+        field, equals, value = change.partition("=")
+        if not equals or field not in SPEC_FIELDS:
+            raise Malformed("change", change, f"FIELD=VALUE, with one of {', '.join(SPEC_FIELDS)}")
+        parsed[field] = parse_spec_field(field, value)
+    return parsed
+
+
+async def scheduled(platform: Platform, cluster_id: int) -> Change | None:
+    """The scheduled change of a cluster. Raises UnknownCluster."""
+    await platform.cluster(cluster_id)
+    spec, from_epoch = await platform.registry.read("scheduledSpec", cluster_id, block=NEXT_BLOCK)
+    if not from_epoch:
+        return None
+    before = await _spec_at(platform, cluster_id, from_epoch - 1)
+    return Change(cluster_id, from_epoch, before, _by_field(spec), is_scheduled=True)
+
+
+async def prepare(
+    platform: Platform,
+    cluster_id: int,
+    fields: Spec,
+    not_before: int = 0,
+    gpus: GpuSet | None = None,
+    replaced: Sequence[tuple[str, str]] = (),
+    *,
+    may_be_present: bool = False,
+) -> Change:
+    """The change that sets `fields` and GPUs, from the first hour that the contract allows.
+
+    `not_before` is a Unix second, `replaced` has old and new UUIDs. The same change can already be
+    scheduled.
+
+    Raises Incoherent if nothing changes, unless `may_be_present`, or if `gpus` are not the
+    registered ones to replace some of; Conflict if another change is scheduled.
+    """
+    known = await scheduled(platform, cluster_id)
+    if known:
+        before, first = known.before, known.from_epoch
+    else:
+        before = await _spec_at(platform, cluster_id, UINT32_MAX)
+        # The GPUs' root has no influence on the notice.
+        count = {} if gpus is None else {"gpuCount": len(gpus)}
+        earliest = await _earliest_epoch(platform, cluster_id, {**before, **count, **fields})
+        first = Epoch(max(earliest, epoch_at(not_before + EPOCH_SECONDS - 1)))
+    if gpus is not None:
+        if replaced:
+            gpus = _replace(gpus, replaced, first, bytes(before["gpuSetRoot"]))
+        fields = {"gpuSetRoot": bytes(gpus.root), "gpuCount": len(gpus), **fields}
+    after = {**before, **fields}
+    if known and known.after != after:
+        raise Conflict(
+            f"another change of cluster {cluster_id} is scheduled from {utc(epoch_start(first))}"
+            f" on: `rackstream cluster spec cancel {cluster_id}` cancels it",
+            value=cluster_id,
+        )
+    if after == before and not may_be_present:
+        raise Incoherent(f"cluster {cluster_id} has this specification already", value=cluster_id)
+    return Change(cluster_id, first, before, after, known is not None, gpus)
+
+
+def _replace(
+    gpus: GpuSet, pairs: Sequence[tuple[str, str]], from_epoch: Epoch, registered: bytes
+) -> GpuSet:
+    """The manifest with other GPUs in the place of broken ones, in service from `from_epoch` on."""
+    records = {gpu.uuid: gpu for gpu in gpus}
+    if all(old not in records and new in records for old, new in pairs):
+        # The manifest was written by an earlier run.
+        return gpus
+    if gpus.root != registered:
+        raise Incoherent(
+            f"the manifest's root is {to_hex(gpus.root)}, the registered GPUs have"
+            f" {to_hex(registered)}: use the manifest that the reporters have",
+            value=to_hex(gpus.root),
+            limit=to_hex(registered),
+        )
+    for old, new in pairs:
+        if old not in records:
+            raise NotFound(f"GPU {old} is not in the manifest", value=old)
+        if new in records:
+            raise Duplicated("GPU", new)
+        records[new] = replace(records.pop(old), uuid=new, from_ms=epoch_start(from_epoch) * 1_000)
+    return GpuSet(gpus.cluster_id, records.values())
+
+
+async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
+    """The first epoch from which the registry accepts the specification.
+
+    Its refusal of epoch 0 names it. Raises ContractReverted for another refusal.
+    """
+    registry = platform.registry
+    issuer = await registry.read("issuerOf", cluster_id)
+    data = registry.encode("scheduleSpec", cluster_id, 0, spec)
+    try:
+        await platform.client.call(registry.address, data, sender=issuer, block=NEXT_BLOCK)
+    except ContractReverted as refusal:
+        if refusal.name != "ClusterRegistry_SpecTooEarly":
+            raise
+        return int(str(refusal.arguments["earliest"]))
+    return 0
+
+
+async def _spec_at(platform: Platform, cluster_id: int, epoch: int) -> Spec:
+    return _by_field((await platform.registry.read("specAt", cluster_id, epoch)).spec)
+
+
+def _by_field(spec: Sequence[bytes | int]) -> Spec:
+    return dict(zip(SPEC_FIELDS, spec, strict=True))

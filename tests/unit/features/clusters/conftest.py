@@ -1,0 +1,9 @@
+import pytest
+
+from tests.support.scenario import Scenario
+
+
+@pytest.fixture(scope="module")
+def life(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
+    """The scenario on the recorded deployment."""
+    return Scenario(record.system(), deployer, registrar, kyc_provider, issuer, operator, trustee)

@@ -1,0 +1,115 @@
+"""Offices, going live, suspension, related parties and retirement."""
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.chain.views import ClusterStatus
+from rackstream.features.clusters import plans
+from tests.support.scenario import SHARE, current_epoch
+
+
+@pytest.fixture(scope="module")
+def funded(life, holder):
+    cluster_id = life.register_cluster()
+    life.issue(life.open_funding(cluster_id), [holder], [SHARE])
+    return cluster_id
+
+
+@pytest.fixture(scope="module")
+def live(life, holder):
+    return life.live_cluster([holder], [SHARE])[0]
+
+
+def status_of(life, cluster_id):
+    return life.system.registry.statusOf(cluster_id)
+
+
+def test_appoint__twice__is_done_once(terminal, life, funded, issuer, relayer):
+    options = f"--power transfer-agent --who {relayer}"
+
+    assert "is now transfer agent" in terminal.ok(f"cluster appoint {funded} {options}", issuer)
+
+    assert life.system.authority.hasRole(roles.over(roles.TRANSFER_AGENT, funded), relayer)[0]
+    again = terminal.old(f"appoint --cluster {funded} {options}", issuer)
+    assert again.stdout == f"{relayer} was already transfer agent of cluster {funded}\n"
+
+
+def test_go_live__twice__is_done_once(terminal, life, funded, issuer):
+    epoch = terminal.json(f"cluster go-live {funded}", issuer)["firstEpoch"]
+
+    assert (status_of(life, funded), epoch) == (ClusterStatus.LIVE, current_epoch() + 1)
+    again = terminal.old(f"go_live --cluster {funded}", issuer)
+    assert again.stdout == f"cluster {funded} was already live; first measured epoch: {epoch}\n"
+
+
+def test_go_live__not_possible__is_explained(terminal, life, funded, issuer):
+    proposed = life.register_cluster()
+
+    assert "“proposed”, and this needs “funding”" in (
+        terminal.refused(f"cluster go-live {proposed}", issuer)
+    )
+    assert "no Vehicle" in terminal.refused(f"cluster go-live {funded} --certificate x", issuer)
+
+
+def test_suspend__live_cluster__is_suspended_until_resumed(record, terminal, life, live, registrar):
+    terminal.ok(f"cluster suspend {live}", registrar)
+    assert status_of(life, live) == ClusterStatus.SUSPENDED
+    assert not record.send(registrar, plans.suspend, live)
+
+    terminal.ok(f"cluster resume {live}", registrar)
+    assert status_of(life, live) == ClusterStatus.LIVE
+    assert not record.send(registrar, plans.resume, live)
+
+
+def test_suspend__old_spelling__asks_only_to_suspend(terminal, live, registrar):
+    def old(options):
+        return terminal.old(f"suspend --cluster {live} {options}", registrar, answer="n")
+
+    assert old("").exit_code == 1
+    assert old("--yes").stdout == f"cluster {live} is now suspended\n"
+    assert old("--resume").stdout == f"cluster {live} is live again\n"
+
+
+def test_retire__live_cluster__is_retired_and_its_books_closed_once(terminal, life, live, issuer):
+    assert terminal.old(f"retire --cluster {live}", issuer, answer="n").exit_code == 1
+
+    assert len(terminal.json(f"cluster retire {live}", issuer)["steps"]) == 2
+
+    height = chain.blocks.height
+    assert "already retired" in terminal.old(f"retire --cluster {live} --yes", issuer).stdout
+    assert chain.blocks.height == height
+    assert life.system.share_at(life.system.registry.cluster(live).share).booksClosed()
+
+
+def test_retire__books_left_open__closes_them(record, life, live, issuer):
+    life.system.registry.retire(live, sender=issuer)
+
+    ((step, _),) = record.send(issuer, plans.retire, live).mined
+
+    assert life.system.share_at(step.to).booksClosed()
+
+
+def test_retire__unknown_cluster__is_said(terminal, issuer):
+    assert "cluster 9999 is not known" in terminal.refused("cluster retire 9999", issuer)
+
+
+def test_related_party__added_and_ended__is_related_in_between(
+    terminal, life, live, issuer, registrar, customer
+):
+    options = f"{live} --wallet {customer}"
+    epoch = terminal.json(f"cluster related-party add {options}", issuer)["fromEpoch"]
+    assert "already related" in terminal.refused(f"cluster related-party add {options}", issuer)
+
+    terminal.ok(f"cluster related-party end {options}", registrar)
+
+    assert life.system.related.isRelatedIn(live, customer, epoch)
+    assert not life.system.related.isRelatedIn(live, customer, current_epoch() + 1)
+
+
+def test_relate__old_spelling__declares_and_ends(terminal, live, registrar, customer):
+    line = f"relate --cluster {live} --wallet {customer}"
+
+    assert "from epoch 482136 on" in terminal.old(f"{line} --since 2025-01-01", registrar).stdout
+    assert terminal.old(f"{line} --end --since 2025-01-01", registrar).exit_code == 2
+    assert "no longer related" in terminal.old(f"{line} --end", registrar).stdout

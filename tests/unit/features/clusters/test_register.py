@@ -1,0 +1,157 @@
+"""`cluster register`: each step is done once, however often the command runs."""
+
+import json
+import shutil
+from dataclasses import replace
+
+import pytest
+from ape import chain
+
+from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.record import Record
+from rackstream.domain.signing.codec import to_address
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.errors import Incoherent
+from rackstream.features.clusters import cluster_file, plans
+from rackstream.features.clusters.reader.registry import find_registered
+from rackstream.types import ClusterId
+from tests.support.commands import Terminal, alias_of
+from tests.support.offered import SPONSORS_FILE
+
+FILE = f"""
+name = "Rackstream Node 1"
+symbol = "RACK1"
+authorisedShares = "1000"
+[spec]
+gpuModel = "H100-SXM5-80GB"
+region = "eu-north-1"
+gpuSetRoot = "0x{"11" * 32}"
+gpuCount = 8
+gpuMaxPowerWatts = 700
+gpuIdlePowerWatts = 90
+pueBps = 13000
+tariffUsd6PerKwh = 92900
+contractedRateUsd6PerGpuHour = 250000
+reserveShareBps = 1000
+depreciationLifeSeconds = 157680000
+pricePaidUsd6 = 300000000000
+reserveTargetUsd6 = 60000000000
+"""
+
+
+@pytest.fixture
+def path(tmp_path):
+    (tmp_path / "cluster.toml").write_text(FILE)
+    return tmp_path / "cluster.toml"
+
+
+@pytest.fixture
+def line(path):
+    return f"cluster register --file {path}"
+
+
+@pytest.fixture
+def terminal(record, tmp_path):
+    """With its own copy of the record: the chain is reset after a test, and files are not."""
+    shutil.copy(record.path, tmp_path)
+    return Terminal(tmp_path)
+
+
+def assert_open_for_funding(terminal):
+    record = Record(terminal.records)
+    state = record.system().registry.cluster(1)
+    assert record.system().registry.clusterCount() == 1
+    assert (state.status, state.share) == (ClusterStatus.FUNDING, record.deployment.share_of(1))
+    assert record.findings() == []
+
+
+def execute(batch, account):
+    """Send a batch of Safe's Transaction Builder; returns its number of transactions."""
+    transactions = json.loads(batch.read_text())["transactions"]
+    for transaction in transactions:
+        account.transfer(transaction["to"], 0, data=transaction["data"])
+    return len(transactions)
+
+
+def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
+    terminal, line, registrar
+):
+    result = terminal.run(line, registrar)
+
+    assert "up to 1,000 shares named “Rackstream Node 1” (RACK1)" in result.stderr
+    assert "tariffUsd6PerKwh: 92,900" in result.stderr
+    assert (result.stderr.count("Sign?"), result.stderr.count("Transaction 0x")) == (1, 4)
+    assert_open_for_funding(terminal)
+    again = terminal.json(line, registrar)
+    assert (again["steps"], again["clusterId"], again["issuer"]) == ([], 1, registrar.address)
+
+
+def test_register__old_spelling__asks_nothing(terminal, path, registrar, issuer):
+    line = f"register_cluster --file {path} --issuer {issuer}"
+
+    result = terminal.old(line, registrar, answer="n")
+
+    assert result.stdout.startswith("cluster 1: share 0x")
+    assert result.stdout.endswith(f"issuer {issuer}\n")
+    assert_open_for_funding(terminal)
+
+
+def test_register__registrar_signs_elsewhere__takes_two_batches_and_deploys_once(
+    terminal, line, registrar, keeper, tmp_path
+):
+    batch = tmp_path / "batch.json"
+    line += f" --from {registrar} --deployer {alias_of(keeper)} --safe-batch {batch}"
+    nonce = keeper.nonce
+
+    assert "run this command again" in terminal.ok(line)
+    assert execute(batch, registrar) == 1
+    terminal.ok(line)
+    assert "already deployed as “Rackstream Node 1”" in terminal.refused(f"{line} --set symbol=X")
+    terminal.ok(line)
+    assert execute(batch, registrar) == 2
+
+    assert "was already registered" in terminal.ok(line)
+    assert keeper.nonce == nonce + 1
+    assert_open_for_funding(terminal)
+
+
+def test_register__interrupted_after_the_first_step__continues(
+    record, terminal, line, path, registrar, other_issuer
+):
+    file = cluster_file.read(path)
+    registry = record.system().registry
+    registry.registerCluster(registrar, file.authorised_shares, dict(file.spec), sender=registrar)
+
+    assert len(terminal.json(line, registrar)["steps"]) == 3
+
+    assert_open_for_funding(terminal)
+    other = cluster_file.read(path, ["gpuCount=9"])
+    assert record.read(lambda on: find_registered(on, other, registrar.address)) is None
+    assert record.read(lambda on: find_registered(on, file, other_issuer.address)) is None
+
+
+def test_register__manifest_of_another_cluster__is_refused(record, path, registrar):
+    gpus = GpuSet(ClusterId(77), [GpuRecord("GPU-1", to_address(b"\x01" * 20), 1, 2, 1_000)])
+    file, height = replace(cluster_file.read(path), gpus=gpus), chain.blocks.height
+
+    with pytest.raises(Incoherent, match="is for cluster 77, but this cluster's id is 1"):
+        record.send(registrar, plans.register, file, registrar.address)
+
+    assert chain.blocks.height == height
+
+
+def test_register__wrong_account_or_value__is_explained(terminal, line, registrar, attacker):
+    assert "needs the role “registrar”" in terminal.refused(line, attacker)
+    assert "pueBps is 9,000. It must be between 10,000 and 30,000." in (
+        terminal.refused(f"{line} --set pueBps=9000", registrar)
+    )
+
+
+def test_register__file_with_an_offering__names_the_right_command(terminal, line, path):
+    path.write_text(SPONSORS_FILE)
+    path.with_name("prospectus.pdf").write_bytes(b"the prospectus")
+
+    result = terminal.run(line)
+
+    assert result.exit_code == 2
+    assert "use `rackstream offering create" in result.stderr

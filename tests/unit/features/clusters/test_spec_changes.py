@@ -1,0 +1,256 @@
+"""Changes of a cluster's specification."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from ape import chain
+from ape.api import AccountAPI
+
+from rackstream.chain.contract_releases import load
+from rackstream.deployment.record import Record
+from rackstream.deployment.rollout import roll_out
+from rackstream.deployment.system import RoleHolders
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.errors import Conflict, Duplicated, Incoherent, Malformed, NotFound
+from rackstream.features.clusters import plans, spec_changes
+from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
+from tests.support.scenario import SHARE, Scenario, default_spec, travel_to_epoch
+from tests.support.versions import installed
+
+AGENT = Address("0x90F79bf6EB2c4f870365E785982E1f101E93b906")
+DAY_EPOCHS = 24
+
+
+def gpus_of(cluster_id: int, *uuids: str) -> GpuSet:
+    records = (GpuRecord(uuid, AGENT, 0, STILL_IN_SERVICE_MS, 60_000) for uuid in uuids)
+    return GpuSet(ClusterId(cluster_id), records)
+
+
+def prepare(record: Record, *arguments: object) -> spec_changes.Change:
+    return record.read(lambda platform: spec_changes.prepare(platform, *arguments))
+
+
+@pytest.fixture(scope="module")
+def cluster_id(life: Scenario, holder: AccountAPI) -> int:
+    """Live, with the GPUs a and b."""
+    next_id = int(life.system.registry.clusterCount()) + 1
+    root = bytes(gpus_of(next_id, "a", "b").root)
+    return life.live_cluster([holder], [SHARE], gpuSetRoot=root, gpuCount=2)[0]
+
+
+def test_prepare__broken_gpu__is_replaced_after_a_full_hour(
+    record: Record, cluster_id: int, issuer: AccountAPI
+) -> None:
+    before = gpus_of(cluster_id, "a", "b")
+    arguments = (record, cluster_id, {}, 0, before, [("a", "c")])
+
+    change = prepare(*arguments)
+    after = change.gpus
+    record.send(issuer, plans.schedule_spec, change)
+
+    now = epoch_at(int(chain.blocks.head.timestamp))
+    assert change.from_epoch == now + 2
+    assert after is not None
+    assert {gpu.uuid: gpu.from_ms for gpu in after} == {
+        "b": 0,
+        "c": epoch_start(change.from_epoch) * 1_000,
+    }
+    spec, from_epoch = record.system().registry.scheduledSpec(cluster_id)
+    assert (bytes(spec[2]), spec[4]) == (after.root, 2)
+    assert from_epoch == change.from_epoch
+    assert change.fields == ["gpuSetRoot"]
+    # Again, before and after the manifest was written.
+    for gpus in (before, after):
+        again = prepare(*arguments[:4], gpus, [("a", "c")])
+        assert again.is_scheduled
+        assert again.gpus == after
+
+
+def test_prepare__dearer_energy__needs_seven_days(record: Record, cluster_id: int) -> None:
+    fields = spec_changes.parse_changes(["tariffUsd6PerKwh=100000"])
+
+    change = prepare(record, cluster_id, fields)
+
+    now = epoch_at(int(chain.blocks.head.timestamp))
+    assert change.from_epoch == now + 7 * DAY_EPOCHS + 1
+    assert change.describe()[1:] == ["  tariffUsd6PerKwh: 92,900 → 100,000"]
+
+
+def test_prepare__later_start__is_the_next_full_hour(record: Record, cluster_id: int) -> None:
+    start = epoch_start(epoch_at(int(chain.blocks.head.timestamp)) + 50)
+    fields = spec_changes.parse_changes(["gpuCount=1"])
+
+    assert prepare(record, cluster_id, fields, start).from_epoch == epoch_at(start)
+    later = prepare(record, cluster_id, fields, start + 1)
+    assert later.from_epoch == epoch_at(start) + 1
+
+
+def test_prepare__another_change_is_scheduled__is_refused_until_withdrawn(
+    record: Record, issuer: AccountAPI, registrar: AccountAPI
+) -> None:
+    system = record.system()
+    system.registry.registerCluster(issuer, SHARE, default_spec(), sender=registrar)
+    cluster_id = int(system.registry.clusterCount())
+    with pytest.raises(NotFound, match="no change of cluster"):
+        record.send(issuer, plans.cancel_spec, cluster_id)
+    first = prepare(record, cluster_id, {"gpuCount": 7})
+    record.send(issuer, plans.schedule_spec, first)
+
+    with pytest.raises(Conflict, match="another change"):
+        prepare(record, cluster_id, {"gpuCount": 6})
+
+    record.send(issuer, plans.cancel_spec, cluster_id)
+    assert record.read(lambda platform: spec_changes.scheduled(platform, cluster_id)) is None
+
+
+@pytest.mark.parametrize(
+    ("uuids", "pair", "error", "words"),
+    [
+        (("a", "x"), ("a", "c"), Incoherent, "the registered GPUs have"),
+        (("a", "b"), ("x", "c"), NotFound, "GPU x is not in the manifest"),
+        (("a", "b"), ("a", "b"), Duplicated, "GPU b occurs twice"),
+    ],
+)
+def test_prepare__wrong_gpus__are_refused(
+    record: Record,
+    cluster_id: int,
+    uuids: tuple[str, ...],
+    pair: tuple[str, str],
+    error: type[Exception],
+    words: str,
+) -> None:
+    with pytest.raises(error, match=words):
+        prepare(record, cluster_id, {}, 0, gpus_of(cluster_id, *uuids), [pair])
+
+
+def test_prepare__nothing_changes__is_refused(record: Record, cluster_id: int) -> None:
+    with pytest.raises(Incoherent, match="has this specification already"):
+        prepare(record, cluster_id, {"gpuCount": 2})
+
+
+@pytest.mark.parametrize("change", ["gpuCount", "gpus=3", "gpuCount=many"])
+def test_parse_changes__malformed__is_refused(change: str) -> None:
+    with pytest.raises(Malformed):
+        spec_changes.parse_changes([change])
+
+
+def test_cancel_spec__first_hours_specification__was_never_applied(
+    record: Record, life: Scenario, holder: AccountAPI
+) -> None:
+    cluster_id, _ = _withdraw_first_hours(record, life, holder)
+
+    assert _applied(record, cluster_id) == [0]
+
+
+def test_cancel_spec__first_hours_specification_applied_by_release_1__applies_the_remaining_one(
+    life: Scenario, role_holders: RoleHolders, holder: AccountAPI, tmp_path: Path
+) -> None:
+    with installed(tmp_path / "releases", {"0.1.0": load("0.1.0")}):
+        list(roll_out(life.deployer, role_holders, None, tmp_path))
+    record = Record(tmp_path)
+
+    cluster_id, epoch = _withdraw_first_hours(record, replace(life, system=record.system()), holder)
+
+    assert _applied(record, cluster_id) == [0, epoch]
+
+
+def _withdraw_first_hours(
+    record: Record, scenario: Scenario, holder: AccountAPI
+) -> tuple[int, int]:
+    """Go live an hour before a change, distribute, and withdraw it. Returns cluster and epoch."""
+    system, issuer = record.system(), scenario.issuer
+    cluster_id = scenario.register_cluster()
+    scenario.issue(scenario.open_funding(cluster_id), [holder], [SHARE])
+    change = prepare(record, cluster_id, {"reserveShareBps": 500})
+    record.send(issuer, plans.schedule_spec, change)
+    travel_to_epoch(change.from_epoch - 1)
+    system.registry.goLive(cluster_id, sender=issuer)
+    system.waterfall.distribute(cluster_id, sender=holder)
+    record.send(issuer, plans.cancel_spec, cluster_id)
+    return cluster_id, change.from_epoch
+
+
+def _applied(record: Record, cluster_id: int) -> list[int]:
+    """The first epochs of the specifications that the waterfall took over, the newest first."""
+    events = record.read(
+        lambda platform: platform.waterfall.events(
+            ["SpecApplied"], from_block=0, first_indexed=[cluster_id.to_bytes(32)]
+        )
+    )
+    return [event.fields["specEpoch"] for event in reversed(events)]
+
+
+@pytest.fixture
+def manifest(cluster_id, tmp_path):
+    path = tmp_path / "gpus.json"
+    path.write_text(gpus_of(cluster_id, "a", "b").to_manifest())
+    return path
+
+
+def uuids_in(manifest: Path) -> set[str]:
+    return {gpu.uuid for gpu in GpuSet.from_manifest(manifest.read_text())}
+
+
+def test_schedule__replacement__changes_chain_and_manifest_once(
+    terminal, cluster_id, manifest, issuer
+):
+    line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replace a c"
+    assert "would change" in terminal.run(f"{line} --dry-run", issuer).stderr
+    assert terminal.json(f"cluster spec view {cluster_id}")["fromEpoch"] is None
+    assert uuids_in(manifest) == {"a", "b"}
+
+    epoch = terminal.json(line, issuer)["fromEpoch"]
+
+    assert uuids_in(manifest) == {"b", "c"}
+    assert terminal.json(line, issuer)["steps"] == []
+    view = terminal.json(f"cluster spec view {cluster_id}")
+    assert (view["fromEpoch"], view["changes"][0]["field"]) == (epoch, "gpuSetRoot")
+    assert "manifest from before" in terminal.ok(f"cluster spec cancel {cluster_id}", issuer)
+    assert "no change is scheduled" in terminal.ok(f"cluster spec view {cluster_id}")
+
+
+def test_schedule__signed_elsewhere__writes_the_manifest_in_the_second_run(
+    terminal, cluster_id, manifest, issuer
+):
+    line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replace a c --from {issuer}"
+    first = terminal.json(line)
+    assert (uuids_in(manifest), len(first["later"])) == ({"a", "b"}, 1)
+    issuer.transfer(first["steps"][0]["to"], 0, data=first["steps"][0]["data"])
+
+    terminal.ok(line)
+
+    assert uuids_in(manifest) == {"b", "c"}
+
+
+def test_schedule_spec__old_spelling__previews_schedules_shows_and_withdraws(
+    terminal, cluster_id, manifest, issuer
+):
+    def old(options: str = "") -> str:
+        result = terminal.old(f"schedule_spec --cluster {cluster_id} {options}", issuer, answer="n")
+        assert result.exit_code == 0, result.stderr
+        return result.stdout
+
+    replacement = f"--gpus {manifest} --replace a c"
+    assert old(f"{replacement} --dry-run").startswith(f"cluster {cluster_id} would change from 20")
+    assert old() == f"cluster {cluster_id}: no change is scheduled\n"
+    scheduled = old(replacement)
+    assert old(replacement) == scheduled
+    assert scheduled.startswith(old())
+    assert "the specification stays as it is" in old("--withdraw")
+
+
+def test_apply__changed_specification__counts_from_its_epoch(
+    record, terminal, cluster_id, issuer, keeper
+):
+    change = prepare(record, cluster_id, {"contractedRateUsd6PerGpuHour": 100_000})
+    record.send(issuer, plans.schedule_spec, change)
+    travel_to_epoch(change.from_epoch + 1 + DAY_EPOCHS)
+
+    applied = terminal.json(f"cluster spec apply {cluster_id}", keeper)
+
+    assert applied["specEpoch"] == change.from_epoch
+    assert terminal.old(f"apply_spec --cluster {cluster_id}", keeper).exit_code == 1
