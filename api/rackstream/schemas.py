@@ -5,7 +5,7 @@ Amounts and shares are strings; hashes are hexadecimal with 0x; times are Unix s
 
 from __future__ import annotations
 
-from typing import Annotated, Protocol
+from typing import Annotated, Protocol, Self
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
@@ -25,6 +25,18 @@ class Model(BaseModel):
     """A response model; its JSON fields are in camelCase."""
 
     model_config = ConfigDict(alias_generator=to_camel, populate_by_name=True, frozen=True)
+
+    @classmethod
+    def from_record(cls, record: object, /, **others: object) -> Self:
+        """Validate a model from the record's attributes of the same names; `others` adds or
+        replaces fields. Integers and bytes become text where the field is a `str`."""
+        values = {}
+        for name, field in cls.model_fields.items():
+            value = others[name] if name in others else getattr(record, name)
+            if field.annotation is str and isinstance(value, int | bytes):
+                value = to_hex(value) if isinstance(value, bytes) else str(value)
+            values[name] = value
+        return cls.model_validate(values)
 
 
 class AnswerBlock(Model):

@@ -65,5 +65,5 @@ def _valid_key(lease: GpuLease) -> str | None:
     try:
         return parse_ssh_key(lease.ssh_key).line
     except InvalidInput:
-        # `rackstream run lease --show` tells the holder why.
+        # `rackstream lease view` tells the holder why.
         return None

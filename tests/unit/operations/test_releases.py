@@ -23,8 +23,8 @@ from rackstream.deployment.rollout import roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.leases.reader.book import read_book
 from rackstream.operations import clusters, income
-from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.borrowing import offer_and_borrow
 from tests.support.market_tour import tour_market
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
@@ -307,7 +307,7 @@ def test_market__added_to_the_first_release_by_anybody__works_without_an_offerin
 ) -> None:
     shutil.copy(old.record.path, tmp_path)
     with pytest.raises(DeploymentMissing, match="platform deploy` adds it, signed by any account"):
-        LeaseDesk(Record(tmp_path))
+        Record(tmp_path).read(read_book)
 
     list(roll_out(newcomer, role_holders, None, tmp_path))
 

@@ -25,7 +25,6 @@ from rackstream.deployment.rollout import granted_so_far, roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError
 from rackstream.localnet import cluster_setup
-from rackstream.operations.leasing.lease_desk import LeaseDesk
 from tests.support.usd import make_older
 from tests.support.versions import installed, without, without_market
 
@@ -98,7 +97,7 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
     record, output = Record(tmp_path), Console(file=io.StringIO())
     assert record.deployment.previews == previews
     assert list(record.contracts()) == [*contracts, "ShareLoans"]
-    assert LeaseDesk(record).contract.address == previews["Leases"].address
+    assert record.deployment.address_of("Leases") == previews["Leases"].address
     assert status.show(record, output)
     assert output.file.getvalue().count("preview ") == 2
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from rackstream.chain.contracts import At, Contract
+from rackstream.chain.plan import Step
 from rackstream.domain.leases.lease_statement import LeaseStatement
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -35,6 +36,18 @@ class Leases(Contract):
         """The first hour that `settleOverdue` would leave unsettled."""
         return Epoch(await self.read("overdueUntil", lease_id, block=block))
 
-    def encode_settle(self, statement: LeaseStatement, signatures: bytes) -> bytes:
-        """Calldata of `settle`."""
-        return self.encode("settle", statement, signatures)
+    def settle(self, statement: LeaseStatement, signatures: bytes) -> Step:
+        return self.step(
+            "settle", statement, signatures, text=f"Settle lease {statement.lease_id}."
+        )
+
+    def settle_overdue(self, lease_id: int) -> Step:
+        text = f"Settle the overdue hours of lease {lease_id}."
+        return self.step("settleOverdue", lease_id, text=text)
+
+    def pass_rent(self, cluster_id: int) -> Step:
+        text = f"Pass the rent of cluster {cluster_id} to its waterfall."
+        return self.step("passRent", cluster_id, text=text)
+
+    def pay_refund(self, holder: Address) -> Step:
+        return self.step("payRefund", holder, text=f"Pay the refund of {holder}.")

@@ -1,12 +1,23 @@
-"""Sentences for the errors of the Leases contract."""
+"""Refusals of planners, and sentences for the errors of the Leases contract."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from rackstream.chain.explain import Reverts
+from rackstream.errors import InvalidInput
 from rackstream.formatting import utc
 from rackstream.types import EPOCH_SECONDS
+
+
+class LeaseRefused(InvalidInput):
+    """The transaction was not sent."""
+
+
+def hour_text(epoch: int) -> str:
+    """The start of an hour."""
+    return utc(epoch * EPOCH_SECONDS)
+
 
 REVERTS: Final[Reverts] = {
     "Leases_NotLive": "Cluster {clusterId} is not live.",
@@ -16,12 +27,12 @@ REVERTS: Final[Reverts] = {
     "Leases_NotTheHolder": "Lease {leaseId} is held by {holder}, not by {caller}.",
     "Leases_Over": lambda error: (
         f"It is too late for that: the end of lease {error['leaseId']} is"
-        f" {utc(error['untilEpoch'] * EPOCH_SECONDS)}."
+        f" {hour_text(error['untilEpoch'])}."
     ),
     "Leases_GpusNotAscending": "The ids of the GPUs must be distinct and in ascending order.",
     "Leases_WrongStart": lambda error: (
         f"The statement does not start at the first unsettled hour of lease {error['leaseId']},"
-        f" {utc(error['settledUntilEpoch'] * EPOCH_SECONDS)}."
+        f" {hour_text(error['settledUntilEpoch'])}."
     ),
     "Leases_NothingOverdue": "No hour of lease {leaseId} is overdue.",
     "Leases_NothingDue": "No rent is due to cluster {clusterId}.",

@@ -13,9 +13,6 @@ from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.price_index import (
-    MIN_LEASES,
-    MIN_LESSEES,
-    WINDOW_DAYS,
     gpu_prices,
 )
 from rackstream.features.leases.schemas import (
@@ -24,7 +21,7 @@ from rackstream.features.leases.schemas import (
     PriceIndexAnswer,
     lease_answer,
     listed_lease,
-    listed_price,
+    price_index_answer,
 )
 from rackstream.formatting import add_up_in_cents
 from rackstream.kit.web.api import (
@@ -83,11 +80,11 @@ async def get_held_leases(
         (await site_of(request).get(ChainReader).latest()).block,
     )
     held = await site_of(request).get(LeaseCache).leases_of(block, holder)
-    earlier = [one for one in held if one.lease_id < before]
+    earlier = [lease for lease in held if lease.lease_id < before]
     found = HeldLeasesAnswer(
         block=answer_block(block),
         next=earlier[limit - 1].lease_id if len(earlier) > limit else None,
-        leases=[listed_lease(block, one) for one in earlier[:limit]],
+        leases=[listed_lease(block.time, lease) for lease in earlier[:limit]],
     )
     return answer(request, found)
 
@@ -117,11 +114,4 @@ async def get_index(
     """The median of new leases by GPU-hours, without related parties, and the leases behind it."""
     block = (await site_of(request).get(ChainReader).latest()).block
     prices = gpu_prices(await site_of(request).get(LeaseCache).new_leases(block), model, region)
-    found = PriceIndexAnswer(
-        block=answer_block(block),
-        window_days=WINDOW_DAYS,
-        min_leases=MIN_LEASES,
-        min_lessees=MIN_LESSEES,
-        prices=[listed_price(one) for one in prices],
-    )
-    return answer(request, found)
+    return answer(request, price_index_answer(block, prices))

@@ -7,12 +7,19 @@ from typing import Literal
 
 from pydantic import Field
 
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import Block
-from rackstream.domain.leases.gpu_lease import GpuLease, LeasePhase
+from rackstream.domain.leases.gpu_lease import GpuLease, LeasePhase, LeaseSettlement
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.leases.reader.book import PostedLeaseOffer
 from rackstream.features.leases.reader.curtailments import Curtailment
-from rackstream.features.leases.reader.price_index import GpuPrice
+from rackstream.features.leases.reader.price_index import (
+    MIN_LEASES,
+    MIN_LESSEES,
+    WINDOW_DAYS,
+    GpuPrice,
+)
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
 from rackstream.types import EPOCH_SECONDS
 
@@ -99,78 +106,114 @@ class PriceIndexAnswer(Model):
     prices: list[ListedGpuPrice]
 
 
-def listed_lease(block: Block, found: GpuLease) -> ListedLease:
-    return ListedLease(
-        lease_id=found.lease_id,
-        cluster_id=found.cluster_id,
-        phase=found.phase_in(epoch_at(block.time)),
-        holder=found.holder,
-        gpus=found.gpus,
-        price_usd6=str(found.price_usd6_per_gpu_hour),
-        starts_at=epoch_start(found.from_epoch),
-        ends_at=epoch_start(found.until_epoch),
-        settled_until=epoch_start(found.settled_until_epoch),
-        paid_usd6=str(found.paid_usd6),
-        held_usd6=str(found.held_usd6),
-        earned_usd6=str(found.earned_usd6),
-        refunded_usd6=str(found.refunded_usd6),
+class LeaseDetails(LeaseAnswer):
+    """`rackstream lease view --json`: the API's answer, and what a lessee needs to log in."""
+
+    host: str | None = Field(description="Of the newest assignment; null before the first.")
+    ssh_key: str = Field(description="As the holder published it; empty if there is none.")
+
+
+class ListedLeaseOffer(Model):
+    offer_id: Hash
+    cluster_id: int
+    maker: Account
+    taker: Account | None = Field(description="The only account that may rent; null for anybody.")
+    gpu_model: str
+    region: str
+    gpus_left: int
+    price_usd6: BigInteger = Field(description="Of a GPU-hour.")
+    starts_at: int
+    ends_at: int
+    min_hours: int
+    end_fee_bps: Bps
+    terms_hash: Hash | None
+    expires_at: int
+    hold_reason: str | None = Field(description="Why it cannot be rented now; null if it can.")
+
+
+def listed_offer(posted: PostedLeaseOffer, now: int, hold_reason: str | None) -> ListedLeaseOffer:
+    offer = posted.offer
+    return ListedLeaseOffer.from_record(
+        offer,
+        offer_id=posted.offer_id,
+        taker=None if offer.taker == ZERO_ADDRESS else offer.taker,
+        gpu_model=posted.gpu_model,
+        region=posted.region,
+        gpus_left=posted.gpus_left,
+        price_usd6=offer.price_usd6_per_gpu_hour,
+        starts_at=epoch_start(posted.first_epoch(now)),
+        ends_at=epoch_start(offer.until_epoch),
+        terms_hash=to_hex(offer.terms_hash) if any(offer.terms_hash) else None,
+        hold_reason=hold_reason,
+    )
+
+
+def listed_lease(now: int, lease: GpuLease) -> ListedLease:
+    return ListedLease.from_record(
+        lease,
+        **_hours(lease),
+        phase=lease.phase_in(epoch_at(now)),
+        price_usd6=lease.price_usd6_per_gpu_hour,
+        settled_until=epoch_start(lease.settled_until_epoch),
     )
 
 
 def lease_answer(
-    block: Block, found: GpuLease, deferred_usd6: int, curtailments: Sequence[Curtailment]
+    block: Block, lease: GpuLease, deferred_usd6: int, curtailments: Sequence[Curtailment]
 ) -> LeaseAnswer:
-    return LeaseAnswer(
-        **dict(listed_lease(block, found)),
+    return LeaseAnswer.from_record(
+        lease,
+        **dict(listed_lease(block.time, lease)),
         block=answer_block(block),
-        lessee=found.lessee,
-        end_fee_bps=found.end_fee_bps,
-        end_refund_usd6=str(found.early_end.refund_usd6 if found.early_end else 0),
-        deferred_usd6=str(deferred_usd6),
-        settlements=[
-            SettledHours(
-                starts_at=epoch_start(one.from_epoch),
-                ends_at=epoch_start(one.until_epoch),
-                holder=one.holder,
-                is_stated=one.is_stated,
-                missing_gpu_seconds=one.missing_gpu_seconds,
-                refund_usd6=str(one.refund_usd6),
-                earned_usd6=str(one.earned_usd6),
-                transaction=to_hex(one.tx_hash),
-            )
-            for one in found.settlements
-        ],
+        end_refund_usd6=lease.early_end.refund_usd6 if lease.early_end else 0,
+        deferred_usd6=deferred_usd6,
+        settlements=[settled_hours(settlement) for settlement in lease.settlements],
         curtailments=[
             CurtailedHours(
-                starts_at=one.epochs.start * EPOCH_SECONDS,
-                ends_at=one.epochs.stop * EPOCH_SECONDS,
-                gpus=one.gpus,
+                starts_at=notice.epochs.start * EPOCH_SECONDS,
+                ends_at=notice.epochs.stop * EPOCH_SECONDS,
+                gpus=notice.gpus,
             )
-            for one in curtailments
+            for notice in curtailments
         ],
     )
 
 
-def listed_price(found: GpuPrice) -> ListedGpuPrice:
-    median = found.median_usd6
-    return ListedGpuPrice(
-        gpu_model=found.gpu_model,
-        region=found.region,
+def lease_details(answer: LeaseAnswer, lease: GpuLease, now: int) -> LeaseDetails:
+    return LeaseDetails.from_record(
+        answer,
+        phase=lease.phase_in(epoch_at(now)),
+        host=lease.placements[-1].host if lease.placements else None,
+        ssh_key=lease.ssh_key.decode(errors="replace"),
+    )
+
+
+def settled_hours(settlement: LeaseSettlement) -> SettledHours:
+    return SettledHours.from_record(
+        settlement, **_hours(settlement), transaction=settlement.tx_hash
+    )
+
+
+def price_index_answer(block: Block, prices: Sequence[GpuPrice]) -> PriceIndexAnswer:
+    return PriceIndexAnswer(
+        block=answer_block(block),
+        window_days=WINDOW_DAYS,
+        min_leases=MIN_LEASES,
+        min_lessees=MIN_LESSEES,
+        prices=[_listed_price(index) for index in prices],
+    )
+
+
+def _listed_price(index: GpuPrice) -> ListedGpuPrice:
+    median = index.median_usd6
+    return ListedGpuPrice.from_record(
+        index,
         status="too-few" if median is None else "published",
         median_usd6=None if median is None else str(median),
-        leases=len(found.counted),
-        lessees=found.lessees,
-        gpu_hours=found.gpu_hours,
-        inputs=[
-            PriceInput(
-                lease_id=one.lease_id,
-                block_number=one.block,
-                region=one.region,
-                lessee=one.lessee,
-                gpu_hours=one.gpu_hours,
-                price_usd6=str(one.price_usd6),
-                is_related=one.is_related,
-            )
-            for one in found.leases
-        ],
+        leases=len(index.counted),
+        inputs=[PriceInput.from_record(lease, block_number=lease.block) for lease in index.leases],
     )
+
+
+def _hours(span: GpuLease | LeaseSettlement) -> dict[str, int]:
+    return {"starts_at": epoch_start(span.from_epoch), "ends_at": epoch_start(span.until_epoch)}

@@ -123,30 +123,27 @@ class LeaseTasks(TaskFinder):
         if planned := self.planned.get(purpose):
             return planned
         agreed = await self._collector.collect(lease, until, reporters)
-        data = self._contract.encode_settle(agreed.statement, agreed.signatures)
-        step = Step(self._contract.address, data, f"Settle lease {lease.lease_id}.")
+        step = self._contract.settle(agreed.statement, agreed.signatures)
         return self._task(purpose, step, lease.unsettled_before_usd6(until))
 
     async def _overdue(self, lease: GpuLease) -> Task | None:
         if await self._contract.overdue_until(lease.lease_id) <= lease.settled_until_epoch:
             return None
         purpose = f"settle-overdue/{lease.lease_id}/{lease.settled_until_epoch}"
-        text = f"Settle the overdue hours of lease {lease.lease_id}."
-        step = self._contract.step("settleOverdue", lease.lease_id, text=text)
+        step = self._contract.settle_overdue(lease.lease_id)
         # The delay lets reporters that are just starting answer first.
         return Task(purpose, step, REPORTERS_SECONDS, can_wait=True)
 
     def _refunds(self, book: LeaseBook, now: Epoch) -> Iterator[Task]:
         for holder, owed_usd6 in book.owed_usd6.items():
-            step = self._contract.step("payRefund", holder, text=f"Pay the refund of {holder}.")
+            step = self._contract.pay_refund(holder)
             yield self._task(f"lease-refund/{holder}/{now}", step, owed_usd6)
 
     def _passing(self, book: LeaseBook, cluster_id: ClusterId, *, is_last: bool) -> Iterator[Task]:
         due_usd6 = book.due_usd6(cluster_id)
         if due_usd6 >= (1 if is_last else self.context.min_usd6):
             purpose = f"pass-rent/{cluster_id}/{book.passed_usd6.get(cluster_id, 0)}"
-            text = f"Pass the rent of cluster {cluster_id} to its waterfall."
-            step = self._contract.step("passRent", cluster_id, text=text)
+            step = self._contract.pass_rent(cluster_id)
             yield self._task(purpose, step, due_usd6)
 
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:

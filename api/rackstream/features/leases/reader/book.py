@@ -7,16 +7,21 @@ from dataclasses import dataclass, field, replace
 from itertools import accumulate
 from typing import Final
 
+from rackstream.chain.abi import record_of
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log, text_of
 from rackstream.domain.leases.gpu_lease import EarlyEnd, GpuLease, LeaseSettlement, Placement
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import UnknownLease
+from rackstream.errors import NotFound, UnknownLease
 from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.types import Address, ClusterId, Digest, Epoch
+
+OFFER_ID_DIGITS: Final = 12
+"""The digits of an offer's id that are shown, and required to name it."""
 
 LEASE_EVENTS: Final = (
     "OfferPosted",
@@ -43,6 +48,10 @@ class PostedLeaseOffer:
     gpu_model: str
     region: str
     gpus_left: int
+
+    @property
+    def short_id(self) -> str:
+        return self.offer_id.hex()[:OFFER_ID_DIGITS]
 
     def first_epoch(self, now: int) -> Epoch:
         """The first hour of a lease that is rented at the Unix second `now`."""
@@ -75,6 +84,19 @@ class LeaseBook:
             raise UnknownLease(lease_id, len(self.leases))
         return self.leases[lease_id]
 
+    def offer(self, id_start: str) -> PostedLeaseOffer:
+        """The offer whose id begins with these digits. Raises NotFound."""
+        digits = id_start.lower().removeprefix("0x")
+        found = [posted for key, posted in self.offers.items() if key.hex().startswith(digits)]
+        if len(digits) < OFFER_ID_DIGITS or len(found) != 1:
+            raise NotFound(
+                f"{id_start!r} does not name one offer: use at least {OFFER_ID_DIGITS} digits of an"
+                " id that `rackstream lease list` shows",
+                value=id_start,
+                limit=OFFER_ID_DIGITS,
+            )
+        return found[0]
+
     def of_cluster(self, cluster_id: ClusterId) -> list[GpuLease]:
         return [lease for lease in self.leases.values() if lease.cluster_id == cluster_id]
 
@@ -83,20 +105,23 @@ class LeaseBook:
 
     def open_offers(self, now: int) -> list[PostedLeaseOffer]:
         """The offers that are open at a Unix second, cheapest first."""
-        found = (one for one in self.offers.values() if one.is_open(now))
-        return sorted(found, key=lambda one: one.offer.price_usd6_per_gpu_hour)
+        found = (posted for posted in self.offers.values() if posted.is_open(now))
+        return sorted(found, key=lambda posted: posted.offer.price_usd6_per_gpu_hour)
 
     def most_promised_gpus(
         self, cluster_id: ClusterId, from_epoch: Epoch, until_epoch: Epoch, now: int
     ) -> int:
         """The most GPUs of a cluster that are leased or on offer in any of these hours."""
-        offered = [one.offer._replace(gpus=one.gpus_left) for one in self.open_offers(now)]
+        offered = [posted.offer._replace(gpus=posted.gpus_left) for posted in self.open_offers(now)]
         promises: list[GpuLease | LeaseOffer] = [*self.unsettled(), *offered]
         changes: list[tuple[int, int]] = []
-        for one in promises:
-            first, until = max(one.from_epoch, from_epoch), min(one.until_epoch, until_epoch)
-            if one.cluster_id == cluster_id and first < until:
-                changes += [(first, one.gpus), (until, -one.gpus)]
+        for promise in promises:
+            first, until = (
+                max(promise.from_epoch, from_epoch),
+                min(promise.until_epoch, until_epoch),
+            )
+            if promise.cluster_id == cluster_id and first < until:
+                changes += [(first, promise.gpus), (until, -promise.gpus)]
         return max(accumulate(gpus for _, gpus in sorted(changes)), default=0)
 
     def due_usd6(self, cluster_id: ClusterId) -> int:
@@ -147,16 +172,10 @@ class LeaseBook:
 def _rented(event: DecodedEvent, offer: LeaseOffer) -> GpuLease:
     fields = event.fields
     gpu_hours = fields["gpus"] * (fields["untilEpoch"] - fields["fromEpoch"])
-    return GpuLease(
-        lease_id=fields["leaseId"],
-        cluster_id=offer.cluster_id,
-        offer_id=fields["offerId"],
-        lessee=fields["lessee"],
+    return record_of(
+        GpuLease,
+        fields,
         holder=fields["lessee"],
-        gpus=fields["gpus"],
-        price_usd6_per_gpu_hour=offer.price_usd6_per_gpu_hour,
-        from_epoch=fields["fromEpoch"],
-        until_epoch=fields["untilEpoch"],
         end_fee_bps=offer.end_fee_bps,
         paid_usd6=gpu_hours * offer.price_usd6_per_gpu_hour,
         rented_block=event.log.block_number,
@@ -181,16 +200,7 @@ def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
             before.refund_usd6 + fields["refundUsd6"], before.fee_usd6 + fields["feeUsd6"], tx_hash
         )
         return replace(lease, until_epoch=fields["untilEpoch"], early_end=end)
-    settlement = LeaseSettlement(
-        holder=fields["holder"],
-        from_epoch=fields["fromEpoch"],
-        until_epoch=fields["untilEpoch"],
-        missing_gpu_seconds=fields["missingGpuSeconds"],
-        refund_usd6=fields["refundUsd6"],
-        earned_usd6=fields["earnedUsd6"],
-        is_stated=fields["stated"],
-        tx_hash=tx_hash,
-    )
+    settlement = record_of(LeaseSettlement, fields, is_stated=fields["stated"], tx_hash=tx_hash)
     return replace(lease, settlements=(*lease.settlements, settlement))
 
 
@@ -227,3 +237,9 @@ class LeaseReader:
             self._book = self._book.after(events[self._count :])
             self._count, self._last = len(events), events[-1].log
         return self._book
+
+
+async def read_book(platform: Platform) -> LeaseBook:
+    """The book at the newest block. Raises DeploymentMissing if there is no Leases contract."""
+    platform.get(Leases)
+    return await LeaseReader(platform.client, platform.deployment).book()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.features.leases.contract import LeaseOffer
-from rackstream.operations.leasing.lease_desk import LeaseDesk
-from rackstream.types import STILL_IN_SERVICE_MS, ZERO_DIGEST
+from rackstream.features.leases import plans
+from rackstream.features.leases.reader.book import read_book
+from rackstream.types import STILL_IN_SERVICE_MS
 from tests.support.gpu_leases import MIRA
 from tests.support.oracle import let_name_reporters
 from tests.support.revenue import open_books
@@ -32,22 +32,21 @@ def books(
 
 
 @pytest.fixture(scope="module")
-def desk(record, books):
-    return LeaseDesk(record)
+def contract(record):
+    """Leases, for calls that no planner makes."""
+    return instance("Leases", record.deployment.address_of("Leases"))
 
 
 @pytest.fixture(scope="module")
-def posted(desk, operator):
-    first = desk.next_epoch()
-    offer = LeaseOffer(
-        operator.address, ZERO_ADDRESS, 1, 6, 2_200_000, first, first + 720,
-        min_hours=2, end_fee_bps=1_250, terms_hash=ZERO_DIGEST,
-        expires_at=desk.now() + 86_400, salt=0,
-    )  # fmt: skip
-    return desk.post(offer, operator)
+def posted(record, books, operator):
+    terms = {"gpus": 6, "price_usd6": 2_200_000, "hours": 720, "min_hours": 2, "end_fee_bps": 1_250}
+    record.send(operator, plans.plan_offer, 1, **terms)
+    (found,) = record.read(read_book).offers.values()
+    return found
 
 
 @pytest.fixture(scope="module", autouse=True)
-def lease(desk, posted, customer):
+def lease(record, posted, customer):
     """The customer, who is not attested, has two GPUs for 100 hours."""
-    return desk.rent(posted, 2, desk.next_epoch(), desk.next_epoch() + 100, customer)
+    record.send(customer, plans.plan_rental, posted.short_id, 2, 100)
+    return record.read(read_book).lease(1)

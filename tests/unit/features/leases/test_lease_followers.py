@@ -17,8 +17,8 @@ from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.errors import ChainUnavailable
-from rackstream.features.leases.contract import Leases
-from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases import plans
+from rackstream.features.leases.reader.book import LeaseReader, read_book
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonitor
 from tests.support.gpu_leases import NOAH, answer_of
@@ -55,13 +55,13 @@ def ids(uuids):
 
 
 def test_book__another_event_after_a_reorganisation__has_only_that(
-    wait, client, record, desk, customer
+    wait, client, record, contract, customer
 ):
     reader = LeaseReader(client, record.deployment)
     with restored_chain():
-        desk.contract.transferFrom(customer, NOAH, 1, sender=customer)
+        contract.transferFrom(customer, NOAH, 1, sender=customer)
         before = wait(reader.book())
-    desk.contract.setKey(1, b"key", sender=customer)
+    contract.setKey(1, b"key", sender=customer)
     after = wait(reader.book()).lease(1)
     assert (before.lease(1).holder, after.holder, after.ssh_key) == (NOAH, customer.address, b"key")
 
@@ -74,17 +74,17 @@ def test_book__deployment_without_leases__is_empty_and_needs_no_node(
 
 
 def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
-    record, desk, lease, customer, holder, issuer
+    record, lease, customer, holder, issuer
 ):
-    desk.system.related.declare(1, customer, lease.from_epoch - 1, b"\x44" * 32, sender=issuer)
+    record.system().related.declare(1, customer, lease.from_epoch - 1, b"\x44" * 32, sender=issuer)
     travel_to_epoch(lease.from_epoch)
-    desk.transfer(1, holder.address, customer)
-    desk.end(1, holder)
+    record.send(customer, plans.plan_transfer, 1, holder.address)
+    record.send(holder, plans.plan_end, 1)
     travel_to_epoch(lease.from_epoch + 15 * 24)
-    desk.settle_overdue(1, holder)
-    desk.pass_rent(1, holder)
-    paid = [one for one in read_hours(record, 1, 16 * 24) if one.paid_usd6]
-    assert [(one.paid_usd6, one.related_usd6) for one in paid] == [
+    record.send(holder, plans.plan_overdue_settlement, 1)
+    record.send(holder, plans.plan_rent_payout, 1)
+    paid = [hour for hour in read_hours(record, 1, 16 * 24) if hour.paid_usd6]
+    assert [(hour.paid_usd6, hour.related_usd6) for hour in paid] == [
         (4_400_000,) * 2,
         (54_450_000,) * 2,
     ]
@@ -94,9 +94,8 @@ def test_read_hours__related_lessee_passes_the_lease_on__its_rent_stays_related(
 
 
 @pytest.fixture
-def keep(wait, client, record, desk, books, keeper):
+def keep(wait, client, record, contract, books, keeper):
     """Sends what a keeper finds due; returns the kinds of the tasks."""
-    contract = Leases(client, desk.contract.address)
     reporter, domain = (
         Signer(bytes(books.group.keys[0].key)),
         leases_domain(31337, contract.address),
@@ -105,12 +104,12 @@ def keep(wait, client, record, desk, books, keeper):
     def answer(request):
         if request.url.host == "silent":
             return httpx.Response(503)
-        first = desk.contract.lease(1).settledUntilEpoch
+        first = contract.lease(1).settledUntilEpoch
         statement = LeaseStatement(1, first, int(request.url.params["until"]), 3_600)
         return httpx.Response(200, json=answer_of(reporter, statement, domain))
 
     def work(urls=("http://reporter",), least_usd6=5 * USD):
-        context = task_context(contract.client, record.deployment, keeper.address, least_usd6)
+        context = task_context(client, record.deployment, keeper.address, least_usd6)
         http = httpx.AsyncClient(transport=httpx.MockTransport(answer))
         finder = LeaseTasks(context, http, urls, every_hours=3)
         wait(finder.poll())
@@ -132,7 +131,9 @@ def test_due__hours_become_final__settles_when_they_are_enough(keep, books, leas
     assert books.state.received == 11 * USD
 
 
-def test_due__overdue_hours__count_as_delivered_only_after_asking(keep, desk, books, lease):
+def test_due__overdue_hours__count_as_delivered_only_after_asking(
+    keep, record, contract, books, lease
+):
     travel_to_epoch(lease.from_epoch + 14 * 24)
     for hour in range(2):
         books.report(hour, 0)
@@ -142,16 +143,16 @@ def test_due__overdue_hours__count_as_delivered_only_after_asking(keep, desk, bo
     with restored_chain():
         assert keep() == ["settle-lease"]
     assert keep(["http://silent"]) == ["settle-overdue"]
-    assert desk.book().due_usd6(1) == desk.contract.dueUsd6(1) == 4_400_000
+    assert record.read(read_book).due_usd6(1) == contract.dueUsd6(1) == 4_400_000
 
 
 def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
-    keep, desk, customer, deployer, issuer
+    keep, record, customer, deployer, issuer
 ):
-    coin = desk.system.stablecoin
+    coin = record.system().stablecoin
     before = coin.balanceOf(customer)
     coin.blacklist(customer, sender=deployer)
-    desk.system.registry.retire(1, sender=issuer)
+    record.system().registry.retire(1, sender=issuer)
     assert [keep(), keep()] == [["end-lease"], []]
     coin.unBlacklist(customer, sender=deployer)
     assert [keep(), keep()] == [["lease-refund"], []]
@@ -162,13 +163,13 @@ def test_due__refund_that_the_stablecoin_refused__is_paid_when_it_can_be(
 
 
 def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a_node(
-    wait, client, record, desk, lease, operator, lose_node
+    wait, client, record, lease, operator, lose_node
 ):
     leased, free = served_model("leased"), served_model("free")
     leased.upstream.gpu_ids, free.upstream.gpu_ids = ids("bc"), ids("d")
     both = fleet(leased, free)
     monitor = LeaseMonitor(both, client, record.deployment)
-    desk.place(1, ids("ab"), "node", operator)
+    record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
     begin, end = epoch_start(lease.from_epoch) - DRAIN_SECONDS, epoch_start(lease.until_epoch)
     wait(monitor.refresh(begin - 1))
     assert order(both) == ["leased", "free"]
@@ -181,16 +182,17 @@ def test_refresh__a_servers_gpu_is_leased__not_sold_until_the_end_even_without_a
 
 
 def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
-    wait, client, record, desk, posted, lease, operator, customer
+    wait, client, record, posted, lease, operator, customer
 ):
     old = served_model("old")
     monitor = LeaseMonitor(fleet(old), client, record.deployment)
-    desk.place(1, ids("ab"), "node", operator)
+    record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
     wait(monitor.refresh(epoch_start(lease.from_epoch)))
     assert (old.upstream.is_leased, monitor.uncertain) == (False, [1])
-    rest = desk.post(posted.offer._replace(salt=1), operator)
-    desk.rent(rest, 6, lease.from_epoch, lease.until_epoch, customer)
-    desk.place(2, ids("cdefgh"), "node", operator)
+    record.send(operator, plans.plan_offer, 1, gpus=6, price_usd6=1, hours=100)
+    rest = list(record.read(read_book).offers.values())[-1]
+    record.send(customer, plans.plan_rental, rest.short_id, 6, 100)
+    record.send(operator, plans.plan_assignment, 2, ids("cdefgh"), "node")
     wait(monitor.refresh(epoch_start(lease.from_epoch)))
     assert (old.upstream.is_leased, monitor.uncertain) == (True, [])
 
@@ -199,9 +201,9 @@ def test_refresh__server_without_gpus__sold_unless_the_whole_cluster_is_leased(
 
 
 @pytest.fixture
-def admitted(wait, client, record, desk, operator, tmp_path):
+def admitted(wait, client, record, operator, tmp_path):
     """The holders that a machine admits in an hour, after a restart."""
-    desk.place(1, ids("ab"), "node", operator)
+    record.send(operator, plans.plan_assignment, 1, ids("ab"), "node")
 
     def look(epoch, confirmations=0):
         hook = HookRunner(["true"], tmp_path / "state", 60)
@@ -215,9 +217,9 @@ def admitted(wait, client, record, desk, operator, tmp_path):
 
 
 def test_look__resale__counts_once_confirmed_and_an_older_block_does_not_undo_it(
-    admitted, desk, lease, customer
+    admitted, record, lease, customer
 ):
-    desk.transfer(1, NOAH, customer)
+    record.send(customer, plans.plan_transfer, 1, NOAH)
     holders = [admitted(lease.from_epoch, confirmations) for confirmations in (1, 0, 1)]
     assert holders == [[customer.address], [NOAH], [NOAH]]
 
@@ -228,7 +230,7 @@ def test_look__no_node__closes_at_the_end_and_not_before(admitted, lease, lose_n
     assert [admitted(lease.until_epoch - 1), admitted(lease.until_epoch)] == [[lease.holder], []]
 
 
-def test_look__cluster_retired__closes_after_its_last_hour(admitted, desk, lease, issuer):
+def test_look__cluster_retired__closes_after_its_last_hour(admitted, record, lease, issuer):
     travel_to_epoch(lease.from_epoch)
-    desk.system.registry.retire(1, sender=issuer)
+    record.system().registry.retire(1, sender=issuer)
     assert [admitted(lease.from_epoch), admitted(lease.from_epoch + 1)] == [[lease.holder], []]

@@ -10,20 +10,10 @@ from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.errors import InvalidInput
 from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.messages import hour_text
 from rackstream.features.leases.reader.book import LeaseBook, PostedLeaseOffer
-from rackstream.formatting import dollars, percent, utc
-from rackstream.operations.leasing.lease_desk import OFFER_ID_DIGITS
-from rackstream.operations.leasing.lease_refusals import hour_text
+from rackstream.formatting import counted, percent, price, utc
 from rackstream.types import BPS, Epoch
-
-
-def amount(usd6: int) -> str:
-    """Exact dollars, in cents where that is enough."""
-    return dollars(usd6, decimals=6 if usd6 % 10_000 else 2)
-
-
-def gpu_count(gpus: int) -> str:
-    return "1 GPU" if gpus == 1 else f"{gpus:,} GPUs"
 
 
 def period(from_epoch: int, until_epoch: int) -> str:
@@ -31,20 +21,16 @@ def period(from_epoch: int, until_epoch: int) -> str:
     return f"{start} to {hour_text(until_epoch)} ({until_epoch - from_epoch:,} h)"
 
 
-def short_id(posted: PostedLeaseOffer) -> str:
-    return posted.offer_id.hex()[:OFFER_ID_DIGITS]
-
-
 def offer_lines(posted: PostedLeaseOffer, now: int) -> Iterator[str]:
     yield (
-        f"offer {short_id(posted)}: {posted.gpus_left:,} × {posted.gpu_model} of cluster"
+        f"offer {posted.short_id}: {posted.gpus_left:,} × {posted.gpu_model} of cluster"
         f" {posted.offer.cluster_id} in {posted.region}"
     )
     yield from terms_lines(posted.offer._replace(from_epoch=posted.first_epoch(now)))
 
 
 def terms_lines(offer: LeaseOffer) -> Iterator[str]:
-    yield f"  price      {amount(offer.price_usd6_per_gpu_hour)} a GPU-hour"
+    yield f"  price      {price(offer.price_usd6_per_gpu_hour)} a GPU-hour"
     hours = period(offer.from_epoch, offer.until_epoch)
     yield f"  hours      {hours}, at least {offer.min_hours:,} h"
     yield f"  early end  costs {percent(offer.end_fee_bps, BPS)} of the remaining rent"
@@ -57,8 +43,8 @@ def terms_lines(offer: LeaseOffer) -> Iterator[str]:
 
 def summary_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
     yield (
-        f"lease {lease.lease_id}: {gpu_count(lease.gpus)} of cluster {lease.cluster_id} at"
-        f" {amount(lease.price_usd6_per_gpu_hour)} a GPU-hour, {lease.phase_in(now)}"
+        f"lease {lease.lease_id}: {counted(lease.gpus, 'GPU')} of cluster {lease.cluster_id} at"
+        f" {price(lease.price_usd6_per_gpu_hour)} a GPU-hour, {lease.phase_in(now)}"
     )
     yield f"  hours      {period(lease.from_epoch, lease.until_epoch)}"
     yield f"  holder     {lease.holder}"
@@ -74,22 +60,23 @@ def detail_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
     yield from summary_lines(book, lease, now)
     yield f"  SSH key    {_key(lease)}"
     yield (
-        f"  paid       {amount(lease.paid_usd6)} = {amount(lease.earned_usd6)} to the cluster"
-        f" + {amount(lease.refunded_usd6)} refunded + {amount(lease.held_usd6)} not settled"
+        f"  paid       {price(lease.paid_usd6)} = {price(lease.earned_usd6)} to the cluster"
+        f" + {price(lease.refunded_usd6)} refunded + {price(lease.held_usd6)} not settled"
     )
     for settlement in lease.settlements:
         yield f"  settled    {settlement_line(settlement)}"
     if end := lease.early_end:
-        yield f"  early end  {amount(end.refund_usd6)} refunded, fee {amount(end.fee_usd6)}"
+        yield f"  early end  {price(end.refund_usd6)} refunded, fee {price(end.fee_usd6)}"
     if owed := book.owed_usd6.get(lease.holder):
-        yield f"  waiting    {amount(owed)} of the holder's refunds, which the stablecoin refused"
+        yield f"  waiting    {price(owed)} of the holder's refunds, which the stablecoin refused"
 
 
-def settlement_line(one: LeaseSettlement) -> str:
-    found = f"{one.missing_gpu_seconds:,} GPU-seconds missing" if one.is_stated else "overdue"
+def settlement_line(settlement: LeaseSettlement) -> str:
+    missing = f"{settlement.missing_gpu_seconds:,} GPU-seconds missing"
     return (
-        f"{period(one.from_epoch, one.until_epoch)}: {found}, {amount(one.refund_usd6)} refunded,"
-        f" {amount(one.earned_usd6)} to the cluster"
+        f"{period(settlement.from_epoch, settlement.until_epoch)}:"
+        f" {missing if settlement.is_stated else 'overdue'},"
+        f" {price(settlement.refund_usd6)} refunded, {price(settlement.earned_usd6)} to the cluster"
     )
 
 
@@ -98,7 +85,7 @@ def _placed(book: LeaseBook, lease: GpuLease, epoch: Epoch) -> str:
     if placement is None:
         return "no GPUs; hours without GPUs are refunded"
     gpus = assign_gpus(book.of_cluster(lease.cluster_id), epoch)[lease.lease_id]
-    return f"{len(gpus):,} of {gpu_count(lease.gpus)} at {placement.host}"
+    return f"{len(gpus):,} of {counted(lease.gpus, 'GPU')} at {placement.host}"
 
 
 def _key(lease: GpuLease) -> str:

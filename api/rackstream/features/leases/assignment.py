@@ -4,31 +4,40 @@ would count a wrong one as missing.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
 
+from rackstream.chain.platform import Platform
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import gpu_id_of
-from rackstream.domain.telemetry.epochs import epoch_window_ms
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Duplicated, Oversized, UnknownGpu
-from rackstream.operations.leasing.lease_refusals import LeaseRefused, hour_text
+from rackstream.features.leases.messages import LeaseRefused, hour_text
+from rackstream.features.leases.reader.book import read_book
 from rackstream.types import Epoch, GpuId
 
 
-def checked_gpus(
-    uuids: Sequence[str],
-    lease: GpuLease,
-    from_epoch: Epoch,
-    registered: GpuSet,
-    of_cluster: Iterable[GpuLease],
+async def checked_gpus(
+    platform: Platform, lease_id: int, uuids: Sequence[str], manifest: Callable[[int, int], GpuSet]
 ) -> set[GpuId]:
-    """The ids of GPUs that can serve a lease from an hour on.
+    """The ids of GPUs that can serve a lease from the next hour on. `manifest` returns a cluster's
+    GPUs in an epoch.
 
-    Raises Oversized, Duplicated, UnknownGpu, or LeaseRefused if one is out of service or taken.
+    Raises Oversized, Duplicated, UnknownGpu, or LeaseRefused if a GPU is out of service or taken.
     """
+    book = await read_book(platform)
+    lease = book.lease(lease_id)
+    from_epoch = Epoch(max(epoch_at(await platform.now()) + 1, lease.from_epoch))
+    registered = await asyncio.to_thread(manifest, lease.cluster_id, from_epoch)
+    spec, _ = await platform.registry.spec_at(lease.cluster_id, from_epoch)
+    if registered.root != spec.gpu_set_root:
+        raise LeaseRefused(
+            f"cluster {lease.cluster_id} has another GPU manifest at {hour_text(from_epoch)}"
+        )
     if len(uuids) > lease.gpus:
         raise Oversized(f"GPUs for lease {lease.lease_id}", len(uuids), lease.gpus)
-    taken = _taken(lease, from_epoch, of_cluster)
+    taken = _taken(lease, from_epoch, book.of_cluster(lease.cluster_id))
     found: set[GpuId] = set()
     for uuid in uuids:
         gpu = registered.get(gpu_id_of(uuid))

@@ -1,0 +1,353 @@
+"""`rackstream lease`."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    ID,
+    InputFile,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from rackstream.domain.telemetry.gpu_set import GpuSet
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+GPUS: Final = click.IntRange(1, 1_000_000)
+HOURS: Final = click.IntRange(1, 43_800)
+_MILLIONTHS_A_BPS: Final = 10_000
+
+_lease_argument = click.argument("lease_id", metavar="LEASE", type=ID)
+_offer_argument = click.argument("offer_id", metavar="OFFER")
+_gpus_option = click.option("--gpus", type=GPUS, required=True, help="Number of GPUs.")
+_hours_option = click.option("--hours", type=HOURS, required=True, help="Number of hours.")
+_start_option = click.option(
+    "--start", type=UtcTime(), help="The first hour, in UTC. Default: the earliest."
+)
+_key_option = click.option(
+    "--ssh-key", type=InputFile(), help="A public key, such as ~/.ssh/id_ed25519.pub."
+)
+
+lease = Noun("lease", "Offer, rent and settle GPUs. Missing GPU time is refunded.")
+
+
+@lease.reads("list")
+@click.option("--cluster", type=ID, help="Only this cluster.")
+@click.option("--lessee", type=Wallet(), help="Only what this account may rent or holds.")
+async def list_leases(run: Run, cluster: int | None, lessee: Address | None) -> None:
+    """List the open offers, cheapest first, and the leases that are not settled."""
+    from rackstream.chain.contracts import ZERO_ADDRESS
+    from rackstream.domain.telemetry.epochs import epoch_at
+    from rackstream.features.leases import descriptions, plans, schemas
+    from rackstream.features.leases.reader.book import read_book
+
+    book, now = await read_book(run.platform), await run.platform.now()
+    offers, leases = [], []
+    lines: list[str] = []
+    for posted in book.open_offers(now):
+        is_for_lessee = lessee is None or posted.offer.taker in (ZERO_ADDRESS, lessee)
+        if is_for_lessee and cluster in (None, posted.offer.cluster_id):
+            reason = await plans.hold_reason(run.platform, posted.offer, now)
+            offers.append(schemas.listed_offer(posted, now, reason))
+            lines += descriptions.offer_lines(posted, now)
+            if reason:
+                lines.append(f"  on hold    {reason}")
+    if not offers:
+        lines.append("no GPUs are on offer")
+    for held in book.leases.values() if lessee else book.unsettled():
+        if cluster in (None, held.cluster_id) and lessee in (None, held.holder):
+            leases.append(schemas.listed_lease(now, held))
+            lines += descriptions.summary_lines(book, held, epoch_at(now))
+    run.show({"offers": offers, "leases": leases}, *lines)
+
+
+@lease.reads("view")
+@_lease_argument
+async def view(run: Run, lease_id: int) -> None:
+    """Show a lease: where to log in, and every refund."""
+    from rackstream.domain.telemetry.epochs import epoch_at
+    from rackstream.features.leases import descriptions, schemas
+    from rackstream.features.leases.contract import Leases
+    from rackstream.features.leases.reader.cache import LeaseCache
+
+    platform = run.platform
+    platform.get(Leases)
+    cache, block, now = LeaseCache(platform), await platform.client.block(), await platform.now()
+    book = await cache.leases(block)
+    found = book.lease(lease_id)
+    answer = schemas.lease_answer(
+        block, found, book.owed_usd6.get(found.holder, 0), await cache.curtailments(block, found)
+    )
+    lines = descriptions.detail_lines(book, found, epoch_at(now))
+    run.show(schemas.lease_details(answer, found, now), *lines)
+
+
+@lease.sends("offer", signer="the cluster's operator")
+@cluster_argument
+@_gpus_option
+@click.option("--price", type=SixDecimals(), required=True, help="Dollars per GPU-hour.")
+@_hours_option
+@_start_option
+@click.option("--min-hours", type=HOURS, default=1, show_default=True, help="The shortest lease.")
+@click.option(
+    "--end-fee",
+    type=SixDecimals(),
+    default=0,
+    show_default=True,
+    help="Percent of the remaining rent that an early end costs.",
+)
+@click.option("--lessee", type=Wallet(), help="The only account that may rent.")
+@click.option("--terms", type=InputFile(), help="The written terms. The offer has their SHA-256.")
+@click.option("--expires", type=UtcTime(), help="The offer's expiry, in UTC. Default: in a day.")
+@again_option
+async def offer(
+    run: Run,
+    cluster_id: int,
+    gpus: int,
+    price: int,
+    hours: int,
+    start: int | None,
+    min_hours: int,
+    end_fee: int,
+    lessee: Address | None,
+    terms: Path | None,
+    expires: int | None,
+    again: bool,
+) -> None:
+    """Offer a cluster's GPUs for rent."""
+    from rackstream.features.leases import files, plans
+    from rackstream.features.leases.contract import Leases
+    from rackstream.features.leases.reader.book import OFFER_ID_DIGITS
+    from rackstream.types import BPS
+
+    end_fee_bps, finer = divmod(end_fee, _MILLIONTHS_A_BPS)
+    if finer or end_fee_bps > BPS:
+        raise click.UsageError("--end-fee is 0 to 100 percent, with two decimals at most")
+    plan = await plans.plan_offer(
+        run.platform,
+        run.address,
+        cluster_id,
+        gpus=gpus,
+        price_usd6=price,
+        hours=hours,
+        starts_at=start,
+        min_hours=min_hours,
+        end_fee_bps=end_fee_bps,
+        lessee=lessee,
+        terms_hash=None if terms is None else files.read_terms_hash(terms),
+        expires_at=expires,
+    )
+    (posted,) = (await run.send(plan, again=again)).events(run.platform.get(Leases), "OfferPosted")
+    offer_id = posted.fields["offerId"]
+    run.say(f"posted offer {offer_id.hex()[:OFFER_ID_DIGITS]}", offerId=offer_id)
+
+
+@lease.sends("cancel", signer="the offer's maker")
+@_offer_argument
+async def cancel(run: Run, offer_id: str) -> None:
+    """Withdraw the rest of an offer. Its leases go on."""
+    from rackstream.features.leases import plans
+    from rackstream.features.leases.reader.book import read_book
+
+    posted = (await read_book(run.platform)).offer(offer_id)
+    await run.send(await plans.plan_cancellation(run.platform, run.address, posted))
+    run.say(f"cancelled offer {posted.short_id}; its leases go on", offerId=posted.offer_id)
+
+
+@lease.sends("rent", signer="the lessee")
+@_offer_argument
+@_gpus_option
+@_hours_option
+@_start_option
+@click.option("--terms", type=InputFile(), help="Check your copy of the written terms.")
+@_key_option
+@again_option
+async def rent(
+    run: Run,
+    offer_id: str,
+    gpus: int,
+    hours: int,
+    start: int | None,
+    terms: Path | None,
+    ssh_key: Path | None,
+    again: bool,
+) -> None:
+    """Rent GPUs and pay in advance. The rent waits in the contract."""
+    from dataclasses import replace
+
+    from rackstream.features.leases import files, plans
+    from rackstream.features.leases.contract import Leases
+    from rackstream.formatting import price
+
+    if ssh_key is not None and run.mode.sender is not None:
+        raise click.UsageError("with --from, rent first, then use `lease set-key` for --ssh-key")
+    platform = run.platform
+    key = None if ssh_key is None else files.read_ssh_key(ssh_key)
+    terms_hash = None if terms is None else files.read_terms_hash(terms)
+    plan = await plans.plan_rental(
+        platform, run.address, offer_id, gpus, hours, starts_at=start, terms_hash=terms_hash
+    )
+    if key is not None:
+        plan = replace(plan, later=[f"Publish the SSH key {key.fingerprint}."])
+    (rented,) = (await run.send(plan, again=again)).events(platform.get(Leases), "Rented")
+    lease_id, paid = rented.fields["leaseId"], gpus * hours * rented.fields["priceUsd6PerGpuHour"]
+    run.say(f"paid {price(paid)} for lease {lease_id}", leaseId=lease_id, paidUsd6=paid)
+    if key is not None:
+        await run.send(await plans.plan_key(platform, run.address, lease_id, key))
+    await view.call(run, lease_id=lease_id)
+
+
+@lease.sends("set-key", signer="the lease's holder")
+@_lease_argument
+@_key_option
+@click.option("--revoke", is_flag=True, help="Admit no key.")
+async def set_key(run: Run, lease_id: int, ssh_key: Path | None, revoke: bool) -> None:
+    """Publish the SSH key that may log in, or revoke it."""
+    from rackstream.features.leases import files, plans
+
+    if (ssh_key is not None) == revoke:
+        raise click.UsageError("give either --ssh-key or --revoke")
+    key = None if ssh_key is None else files.read_ssh_key(ssh_key)
+    await run.send(await plans.plan_key(run.platform, run.address, lease_id, key))
+    fingerprint = None if key is None else key.fingerprint
+    run.say(f"lease {lease_id} admits {fingerprint or 'no key'}", fingerprint=fingerprint)
+
+
+@lease.sends("assign", signer="the cluster's operator")
+@_lease_argument
+@click.option("--uuids", required=True, help="The GPUs' UUIDs, separated by commas or white space.")
+@click.option("--host", help="Where the lessee logs in. Default: as before.")
+@click.option("--manifest", type=InputFile(), help="The cluster's GPUs. Default: from --reporter.")
+@click.option("--reporter", multiple=True, metavar="URL", help="A reporter with the manifest.")
+async def assign(
+    run: Run,
+    lease_id: int,
+    uuids: str,
+    host: str | None,
+    manifest: Path | None,
+    reporter: tuple[str, ...],
+    always_asks: bool = True,
+) -> None:
+    """Name the GPUs that serve a lease from the next hour on."""
+    from rackstream.features.clusters import gpu_manifests
+    from rackstream.features.leases import assignment, plans
+
+    def registered(cluster_id: int, epoch: int) -> GpuSet:
+        if manifest is not None:
+            return gpu_manifests.read(manifest, cluster_id)
+        return gpu_manifests.download(reporter[0], cluster_id, epoch)
+
+    if manifest is None and not reporter:
+        raise click.UsageError("give --manifest or --reporter, to check the GPUs")
+    names = uuids.replace(",", " ").split()
+    gpu_ids = await assignment.checked_gpus(run.platform, lease_id, names, registered)
+    plan = await plans.plan_assignment(run.platform, run.address, lease_id, gpu_ids, host)
+    run.asks = run.asks and (always_asks or bool(plan.terms))
+    await run.send(plan)
+    await view.call(run, lease_id=lease_id)
+
+
+@lease.sends("transfer", signer="the lease's holder")
+@_lease_argument
+@click.option("--to", type=Wallet(), required=True, help="The new holder.")
+async def transfer(run: Run, lease_id: int, to: Address) -> None:
+    """Give your lease to another account, with its unsettled refunds."""
+    from rackstream.features.leases import plans
+
+    await run.send(await plans.plan_transfer(run.platform, run.address, lease_id, to))
+    await view.call(run, lease_id=lease_id)
+
+
+@lease.sends("settle", signer="anybody")
+@_lease_argument
+@click.option("--reporter", multiple=True, metavar="URL", help="A reporter; repeat it for each.")
+@click.option("--overdue", is_flag=True, help="Count hours older than 14 days as delivered.")
+async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bool) -> None:
+    """Refund missing GPU time and pay the rest to the cluster, as keepers do daily."""
+    from rackstream.errors import ContractReverted, NoStatement
+    from rackstream.features.leases import descriptions, plans, schemas
+    from rackstream.features.leases.contract import Leases
+    from rackstream.features.leases.reader.book import read_book
+    from rackstream.formatting import price
+
+    if bool(reporter) == overdue:
+        raise click.UsageError("give either --reporter for each reporter, or --overdue")
+    platform, sender, contract = run.platform, run.address, run.platform.get(Leases)
+    before = (await read_book(platform)).lease(lease_id)
+    if overdue:
+        await run.send(await plans.plan_overdue_settlement(platform, sender, lease_id))
+    else:
+        plan_next = partial(plans.plan_settlement, platform, sender, lease_id, reporter)
+        await run.send(await plan_next())
+        # A statement has a limited number of hours. Later ones can wait for their quorum.
+        with suppress(NoStatement):
+            while (plan := await plan_next()).steps:
+                await run.send(plan)
+    added = (await read_book(platform)).lease(lease_id).settlements[len(before.settlements) :]
+    if added:
+        lines = "\n".join(map(descriptions.settlement_line, added))
+        run.say(lines, settlements=[schemas.settled_hours(hours) for hours in added])
+    try:
+        sent = await run.send(await plans.plan_rent_payout(platform, sender, before.cluster_id))
+    except ContractReverted as revert:
+        # A keeper can pass the rent at any moment.
+        if revert.name != "Leases_NothingDue":
+            raise
+    else:
+        for event in sent.events(contract, "RentPassed"):
+            usd6 = event.fields["amountUsd6"]
+            run.say(f"cluster {before.cluster_id} received {price(usd6)} of rent", passedUsd6=usd6)
+    sent = await run.send(await plans.plan_refund_payout(platform, sender))
+    for event in sent.events(contract, "RefundPaid"):
+        usd6 = event.fields["amountUsd6"]
+        run.say(f"you received {price(usd6)} of earlier refunds", earlierRefundsUsd6=usd6)
+
+
+@lease.sends("end", signer="the lease's holder")
+@_lease_argument
+async def end(run: Run, lease_id: int) -> None:
+    """End your lease early. The remaining rent is refunded, less the offer's fee."""
+    from rackstream.features.leases import plans
+
+    await run.send(await plans.plan_end(run.platform, run.address, lease_id))
+    await view.call(run, lease_id=lease_id)
+
+
+@lease.reads("price-index")
+@click.option("--model", help="A GPU model, such as H100-SXM5-80GB. Default: each one.")
+@click.option("--region", help="A region, such as eu-north-1. Default: all together.")
+@click.option("--leases", "with_leases", is_flag=True, help="List the leases behind each price.")
+async def price_index(run: Run, model: str | None, region: str | None, with_leases: bool) -> None:
+    """Show the price of a GPU-hour: the median of new leases.
+
+    Every input is an event on chain, so anybody can compute it again.
+    """
+    from rackstream.features.leases import schemas, tables
+    from rackstream.features.leases.reader.cache import LeaseCache
+    from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
+
+    block = await run.platform.client.block()
+    leases = await LeaseCache(run.platform).new_leases(block)
+    prices = gpu_prices(leases, model, region)
+    notes = [METHOD]
+    if leases and not any(index.leases for index in prices):
+        known = sorted({f"{other.gpu_model} in {other.region}" for other in leases})
+        notes.append(f"There are leases of {', '.join(known)}.")
+    run.show(
+        schemas.price_index_answer(block, prices),
+        tables.prices_table(block, prices) if prices else "There are no new leases.",
+        *notes,
+        *(tables.leases_table(index) for index in prices if with_leases and index.leases),
+    )

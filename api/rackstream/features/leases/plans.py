@@ -1,0 +1,278 @@
+"""Plans of operators and lessees. They raise DeploymentMissing if there is no Leases contract."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final
+
+import httpx
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.plan import NEXT_BLOCK, Plan
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterStatus
+from rackstream.domain.leases.lease_statement import leases_domain
+from rackstream.domain.leases.ssh_key import SshKey
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.errors import Malformed
+from rackstream.features.leases.contract import LeaseOffer, Leases
+from rackstream.features.leases.descriptions import offer_lines, period, terms_lines
+from rackstream.features.leases.messages import LeaseRefused, hour_text
+from rackstream.features.leases.reader.book import PostedLeaseOffer, read_book
+from rackstream.features.leases.reader.statements import StatementCollector
+from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.types import (
+    EPOCH_SECONDS,
+    UINT32_MAX,
+    ZERO_DIGEST,
+    Address,
+    ClusterId,
+    Epoch,
+    GpuId,
+)
+
+MAX_LEASE_GPUS: Final = 2_048
+MAX_OFFER_SECONDS: Final = 30 * SECONDS_A_DAY
+
+
+async def plan_offer(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    *,
+    gpus: int,
+    price_usd6: int,
+    hours: int,
+    starts_at: int | None = None,
+    min_hours: int = 1,
+    end_fee_bps: int = 0,
+    lessee: Address | None = None,
+    terms_hash: bytes | None = None,
+    expires_at: int | None = None,
+) -> Plan:
+    """Offer GPUs. By default they are available from the next hour, and can be rented for a day."""
+    book, now = await read_book(platform), await platform.now()
+    await platform.cluster(cluster_id)
+    if not 0 < price_usd6 <= UINT32_MAX:
+        raise Malformed("--price", price(price_usd6), "more than 0 and at most $4,294")
+    if expires_at is not None and not now < expires_at <= now + MAX_OFFER_SECONDS:
+        raise Malformed("--expires", utc(expires_at), f"a time within 30 days after {utc(now)}")
+    first = Epoch(epoch_at(now) + 1) if starts_at is None else _epoch_of(starts_at)
+    offer = LeaseOffer(
+        maker=sender,
+        taker=lessee or ZERO_ADDRESS,
+        cluster_id=ClusterId(cluster_id),
+        gpus=gpus,
+        price_usd6_per_gpu_hour=price_usd6,
+        from_epoch=first,
+        until_epoch=Epoch(first + hours),
+        min_hours=min_hours,
+        end_fee_bps=end_fee_bps,
+        terms_hash=terms_hash or ZERO_DIGEST,
+        expires_at=expires_at or now + SECONDS_A_DAY,
+        salt=len(book.offers),
+    )
+    offered = f"{counted(gpus, 'GPU')} of cluster {cluster_id}"
+    terms = [offered, *terms_lines(offer)]
+    spec, _ = await platform.registry.spec_at(cluster_id, max(first, epoch_at(now) + 1))
+    promised = book.most_promised_gpus(offer.cluster_id, first, offer.until_epoch, now)
+    if promised + gpus > spec.gpu_count:
+        terms.append(
+            f"Warning: up to {promised:,} of the cluster's {spec.gpu_count:,} GPUs are already"
+            " leased or on offer in these hours."
+        )
+    duplicates = (
+        f"Offer {other.short_id} has the same terms."
+        for other in book.open_offers(now)
+        if other.offer._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
+    )
+    step = platform.get(Leases).step("post", offer, text=f"Offer {offered}.")
+    return Plan.of(step, terms=terms, done_before=next(duplicates, None))
+
+
+async def plan_cancellation(platform: Platform, sender: Address, posted: PostedLeaseOffer) -> Plan:
+    text = f"Cancel the rest of offer {posted.short_id}."
+    return Plan.of(platform.get(Leases).step("cancel", posted.offer, text=text))
+
+
+async def plan_rental(
+    platform: Platform,
+    sender: Address,
+    offer_id: str,
+    gpus: int,
+    hours: int,
+    *,
+    starts_at: int | None = None,
+    terms_hash: bytes | None = None,
+) -> Plan:
+    """Rent GPUs and pay in advance. `terms_hash` is that of the lessee's copy of the terms."""
+    book, now = await read_book(platform), await platform.now()
+    posted = book.offer(offer_id)
+    offer, contract = posted.offer, platform.get(Leases)
+    if terms_hash not in (None, offer.terms_hash):
+        raise LeaseRefused("the file of --terms is not the document that the offer names")
+    first = posted.first_epoch(now) if starts_at is None else _epoch_of(starts_at)
+    until = first + hours
+    _require_within_offer(posted, gpus, range(first, until), sender, now)
+    if reason := await hold_reason(platform, offer, now):
+        raise LeaseRefused(reason)
+    rent_usd6 = gpus * hours * offer.price_usd6_per_gpu_hour
+    text = f"Pay {price(rent_usd6)} for {counted(gpus, 'GPU')} from {period(first, until)}."
+    held = (
+        f"You already hold lease {lease.lease_id} of this offer."
+        for lease in book.unsettled()
+        if (lease.offer_id, lease.holder) == (posted.offer_id, sender)
+    )
+    return Plan.of(
+        await platform.approval(sender, contract, rent_usd6),
+        contract.step("rent", offer, gpus, first, until, text=text),
+        terms=list(offer_lines(posted, now)),
+        done_before=next(held, None),
+    )
+
+
+async def hold_reason(platform: Platform, offer: LeaseOffer, now: int) -> str | None:
+    """The state of the offer's cluster that prevents new leases, if there is one."""
+    cluster_id = offer.cluster_id
+    status = (await platform.registry.cluster(cluster_id)).status
+    if status is not ClusterStatus.LIVE:
+        return f"cluster {cluster_id} is {status.name.lower()}"
+    if await platform.oracle.is_stale(cluster_id, block=NEXT_BLOCK):
+        return f"the measurements of cluster {cluster_id} are late or disputed"
+    if not await platform.authority.is_operator(offer.maker, cluster_id):
+        return f"{offer.maker} no longer operates cluster {cluster_id}"
+    if now < (paused_until := await platform.waterfall.inflow_paused_until()):
+        return f"new leases are paused until {utc(paused_until)}"
+    return None
+
+
+async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshKey | None) -> Plan:
+    """Publish the holder's SSH key. None revokes it."""
+    action = "Revoke the SSH key" if key is None else f"Publish the SSH key {key.fingerprint}"
+    line = b"" if key is None else key.line.encode()
+    text = f"{action} of lease {lease_id}."
+    return Plan.of(platform.get(Leases).step("setKey", lease_id, line, text=text))
+
+
+async def plan_assignment(
+    platform: Platform,
+    sender: Address,
+    lease_id: int,
+    gpu_ids: Collection[GpuId],
+    host: str | None = None,
+) -> Plan:
+    """Serve a lease with these GPUs from the next hour on; see `assignment.checked_gpus`. Without
+    `host`, it stays as it is. The plan has terms only if GPUs are missing."""
+    lease = (await read_book(platform)).lease(lease_id)
+    if host is None:
+        if not lease.placements:
+            raise LeaseRefused(f"the first assignment of lease {lease_id} needs --host")
+        host = lease.placements[-1].host
+    terms = []
+    if (missing := lease.gpus - len(gpu_ids)) > 0:
+        refund = price(missing * lease.price_usd6_per_gpu_hour)
+        terms.append(f"{counted(missing, 'GPU')} too few: {refund} an hour will be refunded.")
+    text = f"Serve lease {lease_id} with {counted(len(gpu_ids), 'GPU')} at {host}."
+    step = platform.get(Leases).step("place", lease_id, sorted(gpu_ids), host.encode(), text=text)
+    return Plan.of(step, terms=terms)
+
+
+async def plan_transfer(platform: Platform, sender: Address, lease_id: int, to: Address) -> Plan:
+    held = price((await read_book(platform)).lease(lease_id).held_usd6)
+    text = f"Give {to} lease {lease_id}, with {held} of prepaid rent."
+    function = "safeTransferFrom(address,address,uint256)"
+    return Plan.of(
+        platform.get(Leases).step(function, sender, to, lease_id, text=text),
+        terms=["Your SSH key stops working, and the operator deletes your files."],
+    )
+
+
+async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
+    """End a lease with the running hour, or without a fee with its retired cluster's last hour."""
+    lease = (await read_book(platform)).lease(lease_id)
+    _, last_epoch = await platform.registry.epoch_range(lease.cluster_id)
+    until = max((last_epoch or epoch_at(await platform.now())) + 1, lease.from_epoch)
+    rest = lease.rent_from_usd6(until)
+    refund = rest if last_epoch else lease.end_refund_down_usd6(until)
+    term = (
+        f"Ending at {hour_text(until)} refunds {price(refund)}; the fee is {price(rest - refund)}."
+    )
+    step = platform.get(Leases).step("end", lease_id, text=f"End lease {lease_id}.")
+    return Plan.of(step, terms=[term])
+
+
+async def plan_settlement(
+    platform: Platform, sender: Address, lease_id: int, reporter_urls: Sequence[str]
+) -> Plan:
+    """Settle the next final hours that the reporters agree on. One statement may not cover all.
+
+    Raises NoStatement if there are final hours, and the reporters agree on none.
+    """
+    lease, contract = (await read_book(platform)).lease(lease_id), platform.get(Leases)
+    until = min((await platform.oracle.reading(lease.cluster_id)).epoch + 1, lease.until_epoch)
+    if until <= lease.settled_until_epoch:
+        return Plan(note=f"Lease {lease_id} has no unsettled hour that is final.")
+    domain = leases_domain(platform.chain_id, contract.address)
+    async with httpx.AsyncClient() as http:
+        agreed = await StatementCollector(http, reporter_urls, domain).collect(
+            lease, Epoch(until), await platform.oracle.reporters()
+        )
+    return Plan.of(contract.settle(agreed.statement, agreed.signatures))
+
+
+async def plan_overdue_settlement(platform: Platform, sender: Address, lease_id: int) -> Plan:
+    term = "The overdue hours count as delivered, without any refund."
+    return Plan.of(platform.get(Leases).settle_overdue(lease_id), terms=[term])
+
+
+async def plan_rent_payout(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Pay the rent that a cluster has earned into its waterfall."""
+    contract = platform.get(Leases)
+    is_due = await contract.read("dueUsd6", cluster_id)
+    return Plan.of(contract.pass_rent(cluster_id) if is_due else None)
+
+
+async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
+    """Pay the sender's refunds that the stablecoin refused before."""
+    contract = platform.get(Leases)
+    is_owed = await contract.read("owedUsd6", sender)
+    return Plan.of(contract.pay_refund(sender) if is_owed else None)
+
+
+def _require_within_offer(
+    posted: PostedLeaseOffer, gpus: int, hours: range, lessee: Address, now: int
+) -> None:
+    """Raise LeaseRefused unless the offer's terms allow this lease at the Unix second `now`."""
+    offer, first = posted.offer, posted.first_epoch(now)
+    if not posted.gpus_left:
+        raise LeaseRefused("the offer is rented out or cancelled")
+    if not posted.is_open(now):
+        raise LeaseRefused("the offer has expired", value=now, limit=offer.expires_at)
+    if offer.taker not in (ZERO_ADDRESS, lessee):
+        raise LeaseRefused(
+            f"the offer is reserved for {offer.taker}", value=lessee, limit=offer.taker
+        )
+    if gpus > (limit := min(posted.gpus_left, MAX_LEASE_GPUS)):
+        raise LeaseRefused(
+            f"at most {limit:,} GPUs can be rented, not {gpus:,}", value=gpus, limit=limit
+        )
+    if hours.start < first or hours.stop > offer.until_epoch:
+        raise LeaseRefused(
+            f"the offer has the {offer.until_epoch - first:,} hours from {hour_text(first)} to"
+            f" {hour_text(offer.until_epoch)}, not {hour_text(hours.start)} to"
+            f" {hour_text(hours.stop)}",
+            value=[hours.start, hours.stop],
+            limit=[first, offer.until_epoch],
+        )
+    if len(hours) < offer.min_hours:
+        raise LeaseRefused(
+            f"the shortest lease has {offer.min_hours:,} hours, not {len(hours):,}",
+            value=len(hours),
+            limit=offer.min_hours,
+        )
+
+
+def _epoch_of(start: int) -> Epoch:
+    if start % EPOCH_SECONDS:
+        raise Malformed("--start", utc(start), "a full hour")
+    return epoch_at(start)

@@ -1,1 +1,0 @@
-"""Offering, renting and settling GPUs."""

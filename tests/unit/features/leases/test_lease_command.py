@@ -1,0 +1,237 @@
+"""`rackstream lease` as operators and lessees type it."""
+
+from __future__ import annotations
+
+import httpx
+import pytest
+
+from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.leases import plans
+from rackstream.features.leases.reader.book import read_book
+from tests.support.gpu_leases import NOAH, answer_of, public_key
+from tests.support.scenario import travel_to_epoch
+
+OFFER = "lease offer 1 --hours 48 --gpus 2 --price 2"
+
+
+@pytest.fixture
+def key(tmp_path):
+    """A public key with a comment, as Windows saves it."""
+    (tmp_path / "id.pub").write_text(f"{public_key(1).decode()} mira@home\r\n", "utf-16")
+    return tmp_path / "id.pub"
+
+
+@pytest.fixture
+def where(gpus, tmp_path):
+    """The options of an assignment."""
+    (tmp_path / "gpus.json").write_text(gpus.to_manifest())
+    return f"--host node:2201 --manifest {tmp_path}/gpus.json"
+
+
+@pytest.fixture
+def rent(posted):
+    return f"lease rent {posted.short_id}"
+
+
+def test_lessee__bad_input__is_refused_with_its_reason(terminal, rent, posted, key, customer):
+    for line, reason in {
+        "lease rent 0x --gpus 1 --hours 2": "at least 12 digits",
+        f"{rent} --gpus 2 --hours 100": "already hold lease 1",
+        f"{rent} --again --gpus 5 --hours 2": "at most 4 GPUs",
+        f"{rent} --again --gpus 1 --hours 1": "shortest lease has 2 hours",
+        f"{rent} --again --gpus 1 --hours 721": "has the 720 hours",
+        f"{rent} --gpus 1 --hours 2 --ssh-key {key}.none": "readable file",
+        f"{rent} --gpus 1 --hours 2 --terms {key}": "not the document",
+        f"{rent} --gpus 1 --hours 2 --ssh-key {key} --from {NOAH}": "rent first",
+        OFFER: "not the operator of cluster 1",
+        f"lease cancel {posted.short_id}": "Only its maker",
+        "lease set-key 1": "either --ssh-key or --revoke",
+        "lease settle 1": "either --reporter",
+        "lease settle 1 --overdue": "No hour of lease 1 is overdue",
+    }.items():
+        assert reason in terminal.refused(line, customer)
+    assert "no lease 2" in terminal.refused("lease view 2")
+
+
+def test_operator__bad_input__is_refused_with_its_reason(terminal, rent, where, tmp_path, operator):
+    (tmp_path / "other.json").write_text('{"clusterId": 1, "gpus": []}')
+    assign = f"lease assign 1 {where}"
+    for line, reason in {
+        f"{rent} --gpus 1 --hours 2": "this needs $4.40",
+        f"{OFFER} --gpus 9": "gpus is 9. It must be 1 to 8",
+        f"{OFFER} --price 5000": "at most",
+        f"{OFFER} --end-fee 101": "0 to 100",
+        f"{OFFER} --start 2031-01-01T10:30": "a full hour",
+        f"{OFFER} --start 2001-01-01": "2001-01-03 00:00 UTC. It must be",
+        f"{assign} --uuids a,b,c": "at most 2",
+        f"{assign} --uuids a,a": "twice",
+        f"{assign} --uuids a,x": "GPU x",
+        f"{assign} --uuids a,h": "not in service",
+        f"{assign} --uuids a --manifest {tmp_path}/other.json": "another GPU manifest",
+        f"lease assign 1 --uuids a --manifest {tmp_path}/gpus.json": "needs --host",
+        "lease end 1": "is held by",
+    }.items():
+        assert reason in terminal.refused(line, operator)
+
+
+def test_offer__repeated_beyond_the_cluster_and_cancelled__says_so(terminal, operator, customer):
+    line = f"{OFFER} --end-fee 2.5 --lessee {NOAH}"
+    result = terminal.run(line, operator)
+    offer_id = result.stdout.split()[-1]
+    assert "costs 2.50 %" in result.stderr
+    assert "Warning" not in result.stderr
+    assert f"{offer_id} has the same terms" in terminal.refused(line, operator)
+    assert "reserved" in terminal.refused(f"lease rent {offer_id} --gpus 1 --hours 1", customer)
+    assert "up to 8 of the cluster's 8 GPUs" in terminal.run(OFFER, operator).stderr
+    assert f"offer {offer_id}: 2 × H100" in terminal.ok("lease list")
+    assert offer_id not in terminal.ok(f"lease list --lessee {customer.address}")
+    terminal.ok(f"lease cancel {offer_id}", operator)
+    assert offer_id not in terminal.ok("lease list")
+
+
+def test_rent__with_a_key_then_transferred__publishes_no_comment_and_voids_the_key(
+    terminal, rent, key, customer
+):
+    done = terminal.json(f"{rent} --again --gpus 3 --hours 24 --ssh-key {key}", customer)
+    assert (done["leaseId"], done["paidUsd6"]) == (2, "158400000")
+    assert done["result"]["sshKey"] == public_key(1).decode()
+    said = terminal.ok(f"lease transfer 2 --to {NOAH}", customer)
+    assert NOAH in said
+    assert "SSH key    none" in said
+
+
+def test_rent__measurements_are_late__is_refused_and_listed_as_on_hold(
+    terminal, rent, lease, customer
+):
+    travel_to_epoch(lease.from_epoch + 6)
+    assert "on hold" in terminal.ok("lease list")
+    assert "late or disputed" in terminal.refused(f"{rent} --again --gpus 1 --hours 2", customer)
+
+
+def test_assign__gpu_of_another_lease__only_for_other_hours(
+    terminal, record, where, posted, lease, operator, customer
+):
+    said = terminal.ok(f"lease assign 1 {where} --uuids 'a\nb'", operator)
+    assert "2 of 2 GPUs at node:2201" in said
+    for first in (lease.until_epoch - 1, lease.until_epoch):
+        starts_at = epoch_start(first)
+        record.send(customer, plans.plan_rental, posted.short_id, 2, 2, starts_at=starts_at)
+    refusal = terminal.refused(f"lease assign 2 {where} --uuids a,c", operator)
+    assert "a serves lease 1 until" in refusal
+    result = terminal.run(f"lease assign 3 {where} --uuids a", operator)
+    assert "1 GPU too few: $2.20 an hour" in result.stderr
+    assert terminal.json("lease view 3")["host"] == "node:2201"
+
+
+def test_view__control_characters_on_chain__are_not_printed(terminal, contract, customer, operator):
+    contract.setKey(1, b"\xff\x1b[2J", sender=customer)
+    contract.place(1, [], b"\x1b[2J\nnode", sender=operator)
+    said = terminal.ok("lease view 1")
+    assert "at ?[2J?node" in said
+    assert "SSH key    invalid" in said
+    assert "admits no key" in terminal.ok("lease set-key 1 --revoke", customer)
+
+
+def test_readers__json__have_the_offer_the_lease_and_the_price(terminal, posted):
+    listed = terminal.json("lease list --cluster 1")
+    (offer,), (lease,) = listed["offers"], listed["leases"]
+    assert offer["offerId"] == f"0x{posted.offer_id.hex()}"
+    assert (offer["gpusLeft"], offer["priceUsd6"], offer["holdReason"]) == (4, "2200000", None)
+    assert (lease["leaseId"], lease["heldUsd6"]) == (1, "440000000")
+    assert terminal.json("lease view 1").items() >= lease.items()
+    (index,) = terminal.json("lease price-index")["prices"]
+    assert (index["status"], index["inputs"][0]["gpuHours"]) == ("too-few", 200)
+
+
+@pytest.mark.parametrize(
+    ("is_retired", "refund", "fee"), [(False, "381.15", "54.45"), (True, "435.60", "0.00")]
+)
+def test_end__in_the_first_hour__pays_what_it_announced(
+    terminal, record, lease, customer, issuer, is_retired, refund, fee
+):
+    travel_to_epoch(lease.from_epoch)
+    if is_retired:
+        record.system().registry.retire(1, sender=issuer)
+    result = terminal.run("lease end 1", customer)
+    assert f"refunds ${refund}; the fee is ${fee}" in result.stderr
+    split = f"$440.00 = ${fee} to the cluster + ${refund} refunded + $4.40 not settled"
+    assert split in result.stdout
+    assert "too late" in terminal.refused("lease end 1", customer)
+
+
+def test_settle__a_final_hour__refunds_and_passes_the_rest_once(
+    terminal, contract, books, lease, customer, monkeypatch
+):
+    travel_to_epoch(lease.from_epoch + 1)
+    for hour in (0, 1):
+        books.report(hour, 0)
+    assert "UnsupportedProtocol" in terminal.refused("lease settle 1 --reporter nowhere", customer)
+    statement = LeaseStatement(1, lease.from_epoch, lease.from_epoch + 1, 1_800)
+    reporter = Signer(bytes(books.group.keys[0].key))
+    answer = answer_of(reporter, statement, leases_domain(31337, contract.address))
+    send = httpx.AsyncClient.send
+
+    async def answer_as_reporter(client, request, **options):
+        if request.url.host == "reporter":
+            return httpx.Response(200, json=answer)
+        return await send(client, request, **options)
+
+    monkeypatch.setattr(httpx.AsyncClient, "send", answer_as_reporter)
+    line = "lease settle 1 --reporter http://reporter"
+    assert "$1.10 refunded, $3.30 to the cluster" in terminal.ok(line, customer)
+    assert "no unsettled hour" in terminal.ok(line, customer)
+    assert books.state.received == 3_300_000
+
+
+def test_settle__overdue_with_a_deferred_refund__pays_rent_and_refund(
+    terminal, record, lease, customer, deployer
+):
+    coin = record.system().stablecoin
+    travel_to_epoch(lease.from_epoch)
+    coin.blacklist(customer, sender=deployer)
+    record.send(customer, plans.plan_end, 1)
+    coin.unBlacklist(customer, sender=deployer)
+    travel_to_epoch(lease.from_epoch + 15 * 24)
+    done = terminal.json("lease settle 1 --overdue", customer)
+    assert [hours["isStated"] for hours in done["settlements"]] == [False]
+    assert (done["passedUsd6"], done["earlierRefundsUsd6"]) == ("58850000", "381150000")
+
+
+def test_old_spelling__options_of_another_action__is_a_usage_error(terminal, posted):
+    for line, reason in {
+        "--end 1 --show 1": "--end cannot be combined with --show",
+        "--end 1 --hours 3": "--end cannot be combined with --hours",
+        f"--rent {posted.short_id}": "--rent requires --gpus and --hours",
+    }.items():
+        result = terminal.old(f"lease {line}")
+        assert result.exit_code == 2
+        assert reason in result.stderr
+
+
+def test_old_spelling__each_action__prints_its_ids_and_asks_only_about_money(
+    terminal, record, where, key, operator, customer
+):
+    def old(line, account=None, *, asks=False):
+        result = terminal.old(line, account)
+        assert result.exit_code == 0, result.stderr
+        assert ("Sign?" in result.stderr) == asks
+        return result.stdout
+
+    post = "lease --post --cluster 1 --gpus 2 --price 2 --hours 48 --end-fee 0"
+    offer_id = old(post, operator, asks=True).split()[-1]
+    assert f"offer {offer_id}" in old("lease --cluster 1")
+    rent = f"lease --rent {offer_id} --gpus 1 --hours 3"
+    assert "paid $6.00 for lease 2" in old(rent, customer, asks=True)
+    assert "cancelled" in old(f"lease --cancel {offer_id}", operator)
+    assert "admits SHA256:" in old(f"lease --key 2 --ssh-key {key}", customer)
+    assert "1 of 1 GPU" in old(f"lease --place 2 --uuids a {where}", operator)
+    assert "1 of 2 GPUs" in old(f"lease --place 1 --uuids b {where}", operator, asks=True)
+    assert "no unsettled hour" in old("lease --settle 2 --reporter nowhere", customer)
+    assert NOAH in old(f"lease --transfer 2 --to {NOAH}", customer, asks=True)
+    old("lease --end 1 --yes", customer)
+    assert record.read(read_book).lease(1).early_end
+    assert "early end" in old("lease --show 1")
+    assert "too few" in old("index --leases")
+    assert "There are leases of H100" in old("index --model none")
