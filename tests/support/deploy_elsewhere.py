@@ -21,7 +21,7 @@ def main(url: str) -> None:
         from rackstream.deployment.rollout import roll_out
         from rackstream.deployment.system import RoleHolders
         from rackstream.features.clusters.cluster_file import ClusterFile
-        from rackstream.operations import clusters
+        from rackstream.features.clusters.plans import register
 
         assert not contract_build.is_checkout()
         deployer = accounts.test_accounts[0]
@@ -29,9 +29,9 @@ def main(url: str) -> None:
         list(roll_out(deployer, RoleHolders.all_to(deployer.address), None, records))
         record = Record(records)
         cluster = ClusterFile("Node", "NODE", None, 10**12, default_spec(), None)
-        clusters.register_cluster(record, record.system(), cluster, deployer.address, deployer)
+        record.send(deployer, register, cluster, deployer.address)
         assert Record(records).findings() == []
-        assert clusters.share_of(record.system(), 1).symbol() == "NODE"
+        assert record.system().share_at(record.deployment.share_of(1)).symbol() == "NODE"
 
 
 if __name__ == "__main__":

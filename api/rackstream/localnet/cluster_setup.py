@@ -263,17 +263,21 @@ def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
     from ape import accounts
 
     from rackstream.chain import roles
+    from rackstream.features.clusters import plans as cluster_plans
+    from rackstream.features.clusters.reader.registry import find_registered
     from rackstream.operations import clusters
 
     system, actors = record.system(), accounts.test_accounts
     issuer, registrar = actors[dev_accounts.ISSUER], actors[dev_accounts.REGISTRAR]
-    registered = clusters.register_cluster(record, system, cluster, str(issuer.address), registrar)
-    cluster_id, trustee = registered.cluster_id, str(actors[dev_accounts.TRUSTEE].address)
-    clusters.appoint(system, roles.OPERATOR, cluster_id, dev_accounts.operator().address, issuer)
-    clusters.appoint(system, roles.TRUSTEE, cluster_id, trustee, registrar)
+    record.send(registrar, cluster_plans.register, cluster, issuer.address)
+    cluster_id = record.read(lambda platform: find_registered(platform, cluster, issuer.address))
+    assert cluster_id is not None
+    operator, trustee = dev_accounts.operator().address, actors[dev_accounts.TRUSTEE].address
+    record.send(issuer, cluster_plans.appoint, cluster_id, roles.OPERATOR, operator)
+    record.send(registrar, cluster_plans.appoint, cluster_id, roles.TRUSTEE, trustee)
     allocations = {str(holder.address): whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
     clusters.issue_shares(record, system, cluster_id, allocations, issuer)
-    clusters.go_live(system, cluster_id, issuer)
+    record.send(issuer, cluster_plans.go_live, cluster_id)
 
 
 def with_market(deployment: Deployment) -> Deployment:

@@ -375,8 +375,8 @@ async def _manifests(
     return noted(
         "gpus",
         f"no reporter has the GPU manifest of cluster {', '.join(missing)}. These GPUs cannot be"
-        " measured until the issuer submits it: `rackstream run go_live --reporter URL --gpus"
-        " gpus.json`",
+        " measured until the issuer submits it:"
+        f" `rackstream cluster go-live {missing[0]} --reporter URL --gpus gpus.json`",
     )
 
 

@@ -22,9 +22,10 @@ from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError, DeploymentMissing
+from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.leases.reader.book import read_book
-from rackstream.operations import clusters, income
+from rackstream.operations import income
 from tests.support.borrowing import offer_and_borrow
 from tests.support.market_tour import tour_market
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
@@ -62,11 +63,10 @@ def old(
         record = Record(folder)
         system = record.system()
         life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
-        cluster_id = clusters.register_cluster(
-            record, system, CLUSTER, issuer.address, registrar
-        ).cluster_id
-        life.issue(clusters.share_of(system, cluster_id), [holder], [10 * SHARE])
-        clusters.go_live(system, cluster_id, issuer)
+        record.send(registrar, cluster_plans.register, CLUSTER, issuer.address)
+        cluster_id = int(system.registry.clusterCount())
+        life.issue(system.share_at(record.deployment.share_of(cluster_id)), [holder], [10 * SHARE])
+        record.send(issuer, cluster_plans.go_live, cluster_id)
         life.give_usd(customer, 100 * USD)
         income.pay(record, system, cluster_id, 100 * USD, IncomeKind.LEASE, bytes(32), customer)
         income.distribute(system, cluster_id, customer)
@@ -151,11 +151,9 @@ def test_register_cluster__older_deployment__gets_a_share_of_its_own_release(
     record = Record(copied)
     cluster = replace(CLUSTER, spec=default_spec(gpuCount=9))
 
-    registered = clusters.register_cluster(
-        record, record.system(), cluster, issuer.address, registrar
-    )
+    record.send(registrar, cluster_plans.register, cluster, issuer.address)
 
-    share = record.deployment.shares[registered.cluster_id]
+    share = record.deployment.shares[record.system().registry.clusterCount()]
     assert share.release == "0.1.0"
     assert share.source_hash == load("0.1.0").contracts["ClusterShare"].source_hash
     assert Record(copied).findings() == []

@@ -18,7 +18,7 @@ from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
 from rackstream.cli.console import statements
 from rackstream.cli.console.investor_verbs import InvestorConsole
-from rackstream.operations.clusters import appoint
+from rackstream.features.clusters.plans import appoint
 from rackstream.statement.income_statement import (
     IncomeStatement,
     MissingEvents,
@@ -164,7 +164,7 @@ def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(
     scenario, system = place.scenario, place.scenario.system
     collect(place)
     interest, wallet = interest_of(place, place.ada), loans_of(place).walletOf(1, place.ada)
-    appoint(system, roles.TRANSFER_AGENT, 1, transfer_agent.address, scenario.issuer)
+    place.record.send(scenario.issuer, appoint, 1, roles.TRANSFER_AGENT, transfer_agent.address)
     attest_replacement(scenario, place.ada, relayer)
     ground = OpenShare(scenario, 1, place.share, relayer)
     offices = Offices(ground, system.enforcement, transfer_agent, scenario.trustee)

@@ -69,7 +69,7 @@ async def _cluster(
                 subject,
                 f"{name}: {operator} signed a quote but is not its operator; no request is served"
                 " there until its operator signs one (`rackstream run quote`), or this account is"
-                " appointed (`rackstream run appoint`)",
+                " appointed (`rackstream cluster appoint`)",
             )
     if status is not ClusterStatus.LIVE:
         return noted(subject, f"{name} is {status.name.lower()}: no request is served there now")
