@@ -13,16 +13,16 @@ from typing import Any, ClassVar, Final
 
 from ape import accounts
 
+from rackstream.features.reporters.plans import disputes
+from rackstream.features.reporters.reader import DisputeState
 from rackstream.localnet import dev_accounts
-from rackstream.operations.reporting import disputes
-from rackstream.operations.reporting.disputes import DisputeState
-from rackstream.operations.reporting.posted_reports import ClusterEpoch
 from rackstream.types import ClusterId
 from tests.chaos.fault import Fault, Replaying
 from tests.chaos.registry import Act
 from tests.chaos.schedule import Drawing
 from tests.chaos.system import System
 from tests.chaos.telemetry import AGENTS
+from tests.support.court import Subject
 from tests.support.reporting import FIRST_EPOCH
 
 WINDOW_SECONDS: Final = 900
@@ -38,7 +38,7 @@ class Disputed(Fault):
         return f"cluster {drawing.dice.choice(list(AGENTS))}"
 
     @abstractmethod
-    def rule(self, system: Any, subject: ClusterEpoch, arbiter: Any) -> None:
+    def rule(self, system: Any, subject: Subject, arbiter: Any) -> None:
         """What the arbiter says of it."""
 
     async def strike(self, system: System, target: str) -> None:
@@ -50,7 +50,7 @@ class Disputed(Fault):
 
     async def under(self, replay: Replaying, epoch: int) -> None:
         system, number = replay.system, FIRST_EPOCH + epoch
-        subject = ClusterEpoch(system.disputed, number, 0)
+        subject = Subject(system.disputed, number)
 
         async def is_posted() -> bool:
             following = [await system.world.oracle.next_epoch(one) for one in AGENTS]
@@ -78,8 +78,8 @@ class ChallengeWon(Disputed):
     name = "challenge won"
     is_won = True
 
-    def rule(self, system: Any, subject: ClusterEpoch, arbiter: Any) -> None:
-        disputes.correct(system, subject, CORRECTED, False, arbiter)
+    def rule(self, system: Any, subject: Subject, arbiter: Any) -> None:
+        system.clerk.send(arbiter, disputes.correct, *subject, CORRECTED, False)
 
 
 class ChallengeLost(Disputed):
@@ -88,8 +88,8 @@ class ChallengeLost(Disputed):
     name = "challenge lost"
     is_won = False
 
-    def rule(self, system: Any, subject: ClusterEpoch, arbiter: Any) -> None:
-        disputes.uphold(system, subject, arbiter)
+    def rule(self, system: Any, subject: Subject, arbiter: Any) -> None:
+        system.clerk.send(arbiter, disputes.uphold, *subject)
 
 
 def _window(seconds: int) -> Act:
@@ -100,23 +100,23 @@ def _window(seconds: int) -> Act:
     return act
 
 
-def _challenge(subject: ClusterEpoch) -> Act:
+def _challenge(subject: Subject) -> Act:
     def act(system: Any) -> None:
-        if disputes.read_dispute(system, subject).state is DisputeState.NONE:
+        if system.clerk.dispute(subject) is None:
             challenger, bond_usd6 = _challenger(), int(system.disputes.CHALLENGE_BOND_USD6())
             if int(system.stablecoin.balanceOf(challenger)) < bond_usd6:
                 deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
                 system.stablecoin.mint(challenger, bond_usd6, sender=deployer)
-            disputes.challenge(system, subject, "It was off", challenger)
+            system.clerk.send(challenger, disputes.challenge, *subject, "It was off")
 
     return act
 
 
-def _settle(fault: Disputed, subject: ClusterEpoch) -> Act:
+def _settle(fault: Disputed, subject: Subject) -> Act:
     """The arbiter speaks, and whoever gets the bond back is paid."""
 
     def act(system: Any) -> None:
-        if disputes.read_dispute(system, subject).state is DisputeState.OPEN:
+        if (dispute := system.clerk.dispute(subject)) and dispute.state is DisputeState.OPEN:
             fault.rule(system, subject, _arbiter())
         challenger = _challenger()
         if int(system.disputes.owedUsd6(challenger)):

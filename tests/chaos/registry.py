@@ -15,17 +15,18 @@ from ape import accounts
 
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
+from rackstream.features.reporters.plans import disputes, reporters
 from rackstream.localnet import dev_accounts, reporter_setup
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations.reporting import reporters
 from rackstream.types import LOCAL_CHAIN_ID
+from tests.support.court import Clerk
 from tests.support.reporting import World
 
 Act = Callable[[Any], None]
 """Given what it needs of a `System`: `reporter_registry`, `oracle`,
-`disputes` and `stablecoin`."""
+`disputes` and `stablecoin`; and a `clerk`."""
 
 Told = TypeVar("Told")
 
@@ -34,9 +35,9 @@ def announce_key(operator: Account, newcomer: Account) -> Act:
     """The operator names the key that is to take over from its own."""
 
     def act(system: Any) -> None:
-        found = reporters.read_operator(system, operator.address)
-        if newcomer.address not in (found.signer, found.next_signer):
-            proof = reporters.possession(system, operator.address, newcomer.signer)
+        found = system.clerk.operator(operator.address)
+        if newcomer.address not in (found.key, found.next_key):
+            proof = _possession(system, operator.address, newcomer)
             system.reporter_registry.scheduleSigner(
                 newcomer.address, proof, sender=reporter_setup.account_of(operator)
             )
@@ -49,15 +50,17 @@ def announce_set(operators: Sequence[Account], newcomer: Account) -> Act:
 
     def act(system: Any) -> None:
         registry, account = system.reporter_registry, reporter_setup.account_of(newcomer)
-        if not reporters.read_operator(system, newcomer.address).is_registered:
+        if system.clerk.operator(newcomer.address).key is None:
             bond_usd6 = int(registry.MINIMUM_BOND_USD6())
             deployer = accounts.test_accounts[dev_accounts.DEPLOYER]
             system.stablecoin.mint(account, bond_usd6, sender=deployer)
-            proof = reporters.possession(system, newcomer.address, newcomer.signer)
-            reporters.register(system, account, newcomer.address, proof, bond_usd6)
+            proof = _possession(system, newcomer.address, newcomer)
+            system.clerk.send(account, reporters.register, newcomer.address, proof, bond_usd6)
         if newcomer.address not in (*registry.operators(), *registry.scheduledSet()[0]):
             admin = accounts.test_accounts[dev_accounts.ADMIN]
-            reporters.schedule(system, [operator.address for operator in operators], admin)
+            system.clerk.send(
+                admin, reporters.schedule_set, [operator.address for operator in operators]
+            )
 
     return act
 
@@ -77,8 +80,8 @@ def challenge(operator: Account, evidence: bytes) -> Act:
 
     def act(system: Any) -> None:
         challenger = _somebody()
-        if reporters.read_operator(system, operator.address).bond_usd6:
-            reporters.prove(system, evidence, challenger)
+        if system.clerk.operator(operator.address).bond_usd6:
+            system.clerk.send(challenger, disputes.prove_equivocation, evidence)
         if system.reporter_registry.owedUsd6(challenger):
             system.reporter_registry.pay(challenger, sender=challenger)
 
@@ -140,8 +143,7 @@ class Registry:
                 held_usd6=int(stablecoin.balanceOf(registry)),
                 minimum_usd6=int(registry.MINIMUM_BOND_USD6()),
                 bonds_usd6={
-                    one.name: reporters.read_operator(system, one.address).bond_usd6
-                    for one in operators
+                    one.name: system.clerk.operator(one.address).bond_usd6 for one in operators
                 },
                 owed_usd6=sum(owed.values()),
                 challenger_usd6=int(stablecoin.balanceOf(challenger)),
@@ -167,11 +169,16 @@ class Registry:
         record = deployments.load(self._world.stage.deployments, LOCAL_CHAIN_ID)
         registry = instance("ReporterRegistry", record.address_of("ReporterRegistry"))
         return SimpleNamespace(
+            clerk=Clerk(self._world.stage.deployments),
             reporter_registry=registry,
             oracle=instance("MetricsOracle", record.address_of("MetricsOracle")),
             disputes=instance("Disputes", record.address_of("Disputes")),
             stablecoin=instance("TestUsd", str(registry.STABLECOIN())),
         )
+
+
+def _possession(system: Any, operator: str, key: Account) -> bytes:
+    return key.signer.sign(system.reporter_registry.possessionDigest(operator, key.address))
 
 
 def _somebody() -> Any:

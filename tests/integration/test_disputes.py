@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from ape.exceptions import ContractLogicError
 
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
@@ -23,15 +22,17 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.figures import ClusterFigures, epoch_figures
 from rackstream.domain.telemetry.reports import ClusterReport, Report
 from rackstream.domain.telemetry.samples import SampleSet
+from rackstream.errors import ContractReverted
+from rackstream.features.reporters import verification
+from rackstream.features.reporters.plans import disputes
+from rackstream.features.reporters.reader import DisputeState
+from rackstream.features.reporters.verification import Check
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.reporting import disputes, report_verification
-from rackstream.operations.reporting.disputes import DisputeState
-from rackstream.operations.reporting.posted_reports import ClusterEpoch
-from rackstream.operations.reporting.report_verification import Check
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, Epoch
+from tests.support.court import Clerk, Subject
 from tests.support.reporting import (
     CLUSTER,
     GPU_SETS,
@@ -77,6 +78,7 @@ def system_of(world: World) -> Iterator[Any]:
         actors = accounts.test_accounts
         yield SimpleNamespace(
             **{field: instance(name, record.address_of(name)) for field, name in names.items()},
+            clerk=Clerk(world.stage.deployments),
             stablecoin=instance("TestUsd", str(record.stablecoin)),
             deployer=actors[dev_accounts.DEPLOYER],
             challenger=actors[dev_accounts.KEEPER],
@@ -84,16 +86,18 @@ def system_of(world: World) -> Iterator[Any]:
         )
 
 
-def subject_of(epoch: Epoch) -> ClusterEpoch:
-    return ClusterEpoch(CLUSTER, epoch, 0)
+def subject_of(epoch: Epoch) -> Subject:
+    return Subject(CLUSTER, epoch)
 
 
 def challenge(world: World, epoch: Epoch) -> None:
     with system_of(world) as system:
         bond = int(system.disputes.CHALLENGE_BOND_USD6())
         system.stablecoin.mint(system.challenger, bond, sender=system.deployer)
-        disputes.challenge(system, subject_of(epoch), "GPU 3 was down", system.challenger)
-        told = list(disputes.describe(system, subject_of(epoch)))
+        system.clerk.send(
+            system.challenger, disputes.challenge, *subject_of(epoch), "GPU 3 was down"
+        )
+        told = system.clerk.lines(subject_of(epoch))
         assert f"challenged by {system.challenger.address}, with a bond of $1,000.00" in told[0]
         assert told[1].endswith(": GPU 3 was down")
         assert told[-1].startswith("  the arbiter can rule until ")
@@ -136,8 +140,10 @@ async def until_told(world: World, epoch: Epoch, state: str) -> dict[str, Any]:
 
 def checks(world: World, epoch: Epoch) -> list[Check]:
     with system_of(world) as system:
-        told = report_verification.fetch(world.reporters[0].url, CLUSTER, epoch, None, None)
-        return list(report_verification.verify(system, told))
+        told = system.clerk.read(
+            lambda _: verification.fetch(world.reporters[0].url, CLUSTER, epoch)
+        )
+        return system.clerk.read(lambda platform: verification.verify(platform, told))
 
 
 async def is_cluster_disputed(world: World) -> bool:
@@ -167,10 +173,10 @@ async def test_challenge__figures_stand__counted_late_and_the_bond_lost(world: W
     assert await world.reading() == before
 
     with system_of(world) as system:
-        disputes.uphold(system, subject_of(epoch), system.arbiter)
+        system.clerk.send(system.arbiter, disputes.uphold, *subject_of(epoch))
         bond = int(system.disputes.CHALLENGE_BOND_USD6())
-        assert disputes.pay(system, str(system.arbiter.address), system.deployer) == bond
-        assert disputes.pay(system, str(system.challenger.address), system.deployer) == 0
+        assert system.clerk.pay(system.deployer, system.arbiter) == bond
+        assert system.clerk.pay(system.deployer, system.challenger) == 0
     await world.reported(following)
     assert await counted(world, epoch) == int(told["packedFigures"])
     final = await until_told(world, epoch, "final")
@@ -189,15 +195,15 @@ async def test_challenge__figures_corrected__these_are_counted_and_the_signers_p
     posted = ClusterFigures.unpack(int((await until_told(world, epoch, "held"))["packedFigures"]))
     changes = {"billableGpuSeconds": 0, "busyGpuSeconds": 7, "availableGpuSeconds": 11}
     with system_of(world) as system:
-        disputes.correct(system, subject_of(epoch), changes, True, system.arbiter)
-        paid = list(disputes.penalise(system, subject_of(epoch), system.deployer))
+        system.clerk.send(system.arbiter, disputes.correct, *subject_of(epoch), changes, True)
+        paid = system.clerk.penalise(system.deployer, subject_of(epoch))
         assert {one.signer for one in paid} < {one.address for one in dev_accounts.REPORTERS}
         assert [one.amount_usd6 for one in paid] == [1_000 * USD] * 3
-        assert list(disputes.penalise(system, subject_of(epoch), system.deployer)) == []
-        told = list(disputes.describe(system, subject_of(epoch)))
+        assert system.clerk.penalise(system.deployer, subject_of(epoch)) == []
+        told = system.clerk.lines(subject_of(epoch))
         assert "  settled by the arbiter; the reporters that signed are at fault" in told
         assert len([line for line in told if line.endswith(" paid $1,000.00")]) == 3
-        owed = disputes.pay(system, str(system.challenger.address), system.deployer)
+        owed = system.clerk.pay(system.deployer, system.challenger)
         assert owed == (1_000 + 3 * 500) * USD
     await go_to(world, final_at)
     correct = replace(posted, available_gpu_seconds=11, busy_gpu_seconds=7, billable_gpu_seconds=0)
@@ -222,15 +228,17 @@ async def test_refute__quorum_understated_energy__shown_by_what_honest_reporters
     assert (await until_told(world, epoch, "waiting"))["figures"]["energyWh"] == 100
     with system_of(world) as system:
         url, gpu = world.reporters[0].url, GPU_SETS[CLUSTER].gpus[0].uuid
-        disputes.refute_by_energy(system, subject_of(epoch), url, gpu, system.challenger)
-        assert disputes.read_dispute(system, subject_of(epoch)).state is DisputeState.REFUTED
-        with pytest.raises(ContractLogicError) as refused:
-            disputes.uphold(system, subject_of(epoch), system.arbiter)
-        assert type(refused.value).__name__ == "Disputes_Refuted"
+        system.clerk.send(
+            system.challenger, disputes.refute_by_energy, *subject_of(epoch), url, gpu
+        )
+        assert system.clerk.dispute(subject_of(epoch)).state is DisputeState.REFUTED
+        with pytest.raises(ContractReverted) as refused:
+            system.clerk.send(system.arbiter, disputes.uphold, *subject_of(epoch))
+        assert refused.value.name == "Disputes_Refuted"
         changes = {"energyWh": truth.energy_wh}
-        disputes.correct(system, subject_of(epoch), changes, False, system.arbiter)
-        assert len(list(disputes.penalise(system, subject_of(epoch), system.deployer))) == 3
-        owed = disputes.pay(system, str(system.challenger.address), system.deployer)
+        system.clerk.send(system.arbiter, disputes.correct, *subject_of(epoch), changes, False)
+        assert len(system.clerk.penalise(system.deployer, subject_of(epoch))) == 3
+        owed = system.clerk.pay(system.deployer, system.challenger)
         assert owed == 3 * 500 * USD
     following, final_at = await world.posted()
     await go_to(world, final_at + ROUND_SECONDS)
@@ -297,19 +305,19 @@ async def test_lapse__arbiter_says_nothing__counted_as_posted_and_the_bond_back(
     for reporter in world.reporters:
         reporter.kill()
     with system_of(world) as system:
-        deadline_at = disputes.read_dispute(system, subject_of(epoch)).deadline_at
+        deadline_at = system.clerk.dispute(subject_of(epoch)).deadline_at
     await world.move_to(deadline_at)
     with system_of(world) as system:
         assert (
-            "anybody can settle the dispute (--lapse)"
-            in list(disputes.describe(system, subject_of(epoch)))[-1]
+            "anybody can settle the dispute (`rackstream dispute expire "
+            in system.clerk.lines(subject_of(epoch))[-1]
         )
-        disputes.lapse(system, subject_of(epoch), system.deployer)
-        said = list(disputes.describe(system, subject_of(epoch)))
+        system.clerk.send(system.deployer, disputes.expire, *subject_of(epoch))
+        said = system.clerk.lines(subject_of(epoch))
         assert said[-1].startswith(
             "  settled after the arbiter's deadline; the reporters that signed are not"
         )
-        owed = disputes.pay(system, str(system.challenger.address), system.deployer)
+        owed = system.clerk.pay(system.deployer, system.challenger)
         assert owed == int(system.disputes.CHALLENGE_BOND_USD6())
         system.oracle.finalize(CLUSTER, 9, sender=system.deployer)
     assert await counted(world, epoch) == int(told["packedFigures"])

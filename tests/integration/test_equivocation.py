@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,11 +13,12 @@ import pytest_asyncio
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.features.reporters.plans import disputes
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.reporting import disputes, reporters
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS
+from tests.support.court import Clerk
 from tests.support.reporting import (
     CLUSTER,
     FIRST_EPOCH,
@@ -97,7 +97,7 @@ async def test_equivocate__next_round__correct_figures_counted(world: World) -> 
 
 
 async def test_challenge__served_proof__bond_lost_and_reward_paid(world: World) -> None:
-    """As in `rackstream run challenge`, by an account that is not a reporter."""
+    """As in `rackstream dispute prove-equivocation`, by an account that is not a reporter."""
     (proof,) = await told(world, honest(world)[0])
     record = deployments.load(world.stage.deployments, LOCAL_CHAIN_ID)
     with connected(world.anvil.url):
@@ -105,12 +105,9 @@ async def test_challenge__served_proof__bond_lost_and_reward_paid(world: World) 
 
         challenger = accounts.test_accounts[dev_accounts.KEEPER]
         registry = instance("ReporterRegistry", record.address_of("ReporterRegistry"))
-        system: Any = SimpleNamespace(
-            reporter_registry=registry,
-            disputes=instance("Disputes", record.address_of("Disputes")),
-        )
+        clerk = Clerk(world.stage.deployments)
         bond = int(registry.reporter(proof["reporter"]).bondUsd6)
-        fault = reporters.prove(system, json.dumps(proof).encode(), challenger)
-        assert (fault.operator, fault.forfeited_usd6) == (proof["reporter"], bond)
+        clerk.send(challenger, disputes.prove_equivocation, json.dumps(proof).encode())
+        assert bond > 0
         assert int(registry.reporter(proof["reporter"]).bondUsd6) == 0
-        assert disputes.pay(system, str(challenger.address), challenger) == bond // 2
+        assert clerk.pay(challenger, challenger) == bond // 2

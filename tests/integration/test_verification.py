@@ -1,24 +1,21 @@
-"""report_verification.py: checks a reporter's answer against the chain."""
+"""Checks a reporter's answer against the chain."""
 
 from __future__ import annotations
 
 import copy
 from collections.abc import AsyncIterator
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import pytest_asyncio
 
-from rackstream.chain import deployments
-from rackstream.deployment.system import instance
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import InvalidInput, NotFound
+from rackstream.features.reporters import verification
+from rackstream.features.reporters.verification import Check
 from rackstream.localnet.cluster_setup import connected
-from rackstream.operations.reporting import report_verification
-from rackstream.operations.reporting.report_verification import Check
 from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID
+from tests.support.court import Clerk
 from tests.support.reporting import (
     CLUSTER,
     FIRST_EPOCH,
@@ -52,21 +49,17 @@ async def world(
         yield world
 
 
-@pytest.fixture(scope="module")
-def told(world: World) -> Any:
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def told(world: World) -> Any:
     """A reporter's answer, with a sample."""
     gpu = GPU_SETS[CLUSTER].gpus[0].uuid
-    return report_verification.fetch(world.reporters[0].url, CLUSTER, FIRST_EPOCH, gpu, AT_MS)
+    return await verification.fetch(world.reporters[0].url, CLUSTER, FIRST_EPOCH, gpu, AT_MS)
 
 
 def checks(world: World, told: Any) -> list[Check]:
-    record = deployments.load(world.stage.deployments, LOCAL_CHAIN_ID)
     with connected(world.anvil.url):
-        system: Any = SimpleNamespace(
-            oracle=instance("MetricsOracle", record.address_of("MetricsOracle")),
-            reporter_registry=instance("ReporterRegistry", record.address_of("ReporterRegistry")),
-        )
-        return list(report_verification.verify(system, told))
+        clerk = Clerk(world.stage.deployments)
+        return clerk.read(lambda platform: verification.verify(platform, told))
 
 
 async def test_verify__unchanged__all_checks_pass(world: World, told: Any) -> None:
@@ -100,9 +93,9 @@ async def test_verify__one_value_changed__check_fails(
 
 async def test_fetch__epoch_without_a_report__not_found(world: World) -> None:
     with pytest.raises(NotFound, match="report"):
-        report_verification.fetch(world.reporters[0].url, CLUSTER, FIRST_EPOCH + 7, None, None)
+        await verification.fetch(world.reporters[0].url, CLUSTER, FIRST_EPOCH + 7)
 
 
 async def test_fetch__reporter_down__error() -> None:
     with pytest.raises(InvalidInput, match="gave no valid answer"):
-        report_verification.fetch("http://127.0.0.1:9", CLUSTER, FIRST_EPOCH, None, None)
+        await verification.fetch("http://127.0.0.1:9", CLUSTER, FIRST_EPOCH)

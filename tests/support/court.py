@@ -2,25 +2,71 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from ape import chain
 from ape.api import AccountAPI
 from eth_typing import Hash32
 
+from rackstream.chain.platform import Platform
+from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
-from rackstream.operations.reporting import disputes, posted_reports
-from rackstream.operations.reporting.posted_reports import ClusterEpoch
+from rackstream.features.reporters import messages, posted_reports, reader
+from rackstream.features.reporters.plans import disputes
 from tests.support.oracle import GRACE_SECONDS, Figures, Report, end_of
 from tests.support.reporters import Operators, key_of
+
+
+class Subject(NamedTuple):
+    cluster_id: int
+    epoch: int
+
+    def __str__(self) -> str:
+        """As the commands take it."""
+        return f"{self.cluster_id} --epoch {self.epoch}"
+
+
+class Clerk(Record):
+    """A record for disputes. It works in a thread, so that coroutines can use it too."""
+
+    def read(self, reader: Callable[[Platform], Awaitable[Any]]) -> Any:
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(super().read, reader).result()
+
+    def operator(self, address: Any) -> reader.Operator:
+        return self.read(lambda platform: reader.read_operator(platform, address))
+
+    def dispute(self, subject: Subject) -> Any:
+        return self.read(lambda platform: reader.read_dispute(platform, *subject))
+
+    def lines(self, subject: Subject) -> list[str]:
+        case = self.read(lambda platform: reader.read_case(platform, *subject))
+        return list(messages.describe_case(case))
+
+    def penalise(self, sender: AccountAPI, subject: Subject) -> list[reader.Penalty]:
+        """Collect the penalties; returns the new ones."""
+        count = len(self.send(sender, disputes.penalise, *subject).mined)
+        paid = self.read(lambda platform: reader.read_case(platform, *subject)).penalties
+        return list(paid[len(paid) - count :])
+
+    def pay(self, sender: AccountAPI, account: AccountAPI) -> int:
+        sent = self.send(sender, disputes.pay_rewards, account.address)
+
+        async def paid(platform: Platform) -> int:
+            return disputes.paid_usd6(platform, sent)
+
+        return self.read(paid)
 
 
 @dataclass(frozen=True)
 class Court:
     """A live cluster, three reporters with bonds, and a dispute window."""
 
+    clerk: Clerk
     system: System
     operators: Operators
     cluster_id: int
@@ -41,7 +87,7 @@ class Court:
         bound: Figures | None = None,
         number: int = 0,
         is_late: bool = False,
-    ) -> ClusterEpoch:
+    ) -> Subject:
         """Post figures for the cluster's epoch with this number, signed by all reporters.
 
         Args:
@@ -60,14 +106,17 @@ class Court:
         self.system.oracle.postReport(
             (report.set_id, epoch, 0, root), report.words, signatures, sender=self.challenger
         )
-        return ClusterEpoch(self.cluster_id, epoch, 0)
+        return Subject(self.cluster_id, epoch)
 
     def told(
-        self, subject: ClusterEpoch, bound: Figures, counted: Figures | None = None
+        self, subject: Subject, bound: Figures, counted: Figures | None = None
     ) -> dict[str, Any]:
         """The answer of a reporter that knows the report's Merkle tree."""
         under = self.report(bound, subject.epoch)
-        root = posted_reports.root_of(self.system, subject)
+        root = self.clerk.read(lambda platform: posted_reports.root_of(platform, *subject))
+        posted = self.clerk.read(
+            lambda platform: posted_reports.posting_transaction(platform, root)
+        )
         return {
             "root": to_hex(root),
             "epoch": subject.epoch,
@@ -76,10 +125,5 @@ class Court:
             "boundFigures": None if counted is None else str(bound.word),
             "sampleRoot": to_hex(under.sample_root(0)),
             "proof": [to_hex(node) for node in under.proof(0)],
-            "transaction": {
-                "hash": posted_reports.posting_transaction(self.system, root, 0)["hash"]
-            },
+            "transaction": {"hash": posted["hash"]},
         }
-
-    def lines(self, subject: ClusterEpoch) -> list[str]:
-        return list(disputes.describe(self.system, subject))

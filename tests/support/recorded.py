@@ -1,4 +1,4 @@
-"""A deployment on record, made by the code behind `ape run deploy`, once a test file; a court; a
+"""A deployment on record, made by the code behind `ape run deploy`, once a test file; a
 gateway with a customer."""
 
 from __future__ import annotations
@@ -13,23 +13,19 @@ from eth_account.signers.local import LocalAccount
 
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import roll_out
-from rackstream.deployment.system import RoleHolders, System
+from rackstream.deployment.system import RoleHolders
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.signatures import Signer
 from rackstream.types import Address
 from tests.support import x402
 from tests.support.commands import Terminal
-from tests.support.court import Court
 from tests.support.oracle import let_name_reporters
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.receipts import Counter
-from tests.support.reporters import BOND, Operators
 from tests.support.revenue import Books, open_books
-from tests.support.scenario import SHARE, USD, Scenario
+from tests.support.scenario import USD, Scenario
 from tests.support.x402_receipts import X402Receipts
-
-WINDOW_SECONDS = 3_600
 
 
 @pytest.fixture(scope="module")
@@ -47,31 +43,6 @@ def record(deployer: AccountAPI, role_holders: RoleHolders, records: Path) -> Re
 @pytest.fixture(scope="module")
 def terminal(record: Record) -> Terminal:
     return Terminal(record.directory)
-
-
-@pytest.fixture
-def court(
-    system: System,
-    scenario: Scenario,
-    deployer: AccountAPI,
-    holder: AccountAPI,
-    other_holder: AccountAPI,
-    customer: AccountAPI,
-    keeper: AccountAPI,
-    arbiter: AccountAPI,
-    oracle_admin: AccountAPI,
-) -> Court:
-    accounts = (holder, other_holder, customer)
-    for account in accounts:
-        system.stablecoin.mint(account, BOND, sender=deployer)
-        system.stablecoin.approve(system.reporter_registry, BOND, sender=account)
-    system.stablecoin.mint(keeper, 1_000 * USD, sender=deployer)
-    operators = Operators(system, system.reporter_registry, system.oracle, accounts, oracle_admin)
-    operators.set_up()
-    system.oracle.setDisputeWindow(WINDOW_SECONDS, sender=oracle_admin)
-    cluster_id, _ = scenario.live_cluster([holder], [1_000 * SHARE])
-    first_epoch, _ = system.registry.epochRange(cluster_id)
-    return Court(system, operators, cluster_id, int(first_epoch), keeper, arbiter)
 
 
 @pytest.fixture(scope="module")

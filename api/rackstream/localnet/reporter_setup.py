@@ -7,10 +7,11 @@ from collections.abc import Sequence
 from ape import accounts
 from ape.api import AccountAPI
 
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.deployment.system import System
 from rackstream.domain.signing.signatures import Signer
 from rackstream.localnet.dev_accounts import Account
-from rackstream.operations.reporting.reporters import possession, read_operator, register, schedule
+from rackstream.types import Digest
 
 
 def account_of(account: Account) -> AccountAPI:
@@ -35,11 +36,12 @@ def set_up(
     registry = system.reporter_registry
     bond_usd6 = int(registry.MINIMUM_BOND_USD6())
     for operator in operators:
-        if read_operator(system, str(operator.address)).is_registered:
+        if registry.reporter(operator).signer != ZERO_ADDRESS:
             continue
         system.stablecoin.mint(operator, bond_usd6, sender=deployer)
         key = Signer(bytes.fromhex(operator.private_key.removeprefix("0x")))
-        proof = possession(system, str(operator.address), key)
-        register(system, operator, key.address, proof, bond_usd6)
-    schedule(system, [str(operator.address) for operator in operators], oracle_admin)
+        proof = key.sign(Digest(bytes(registry.possessionDigest(operator, key.address))))
+        system.stablecoin.approve(registry, bond_usd6, sender=operator)
+        registry.register(key.address, proof, bond_usd6, sender=operator)
+    registry.scheduleSet([str(operator.address) for operator in operators], sender=oracle_admin)
     registry.activate(sender=oracle_admin)

@@ -154,7 +154,7 @@ async def _registration(oracle: MetricsOracle, account: Address) -> Finding:
         return bad(
             "reporter",
             f"{account} is not one of the {len(reporters)} reporters. Its operator registers it"
-            " (`rackstream run register_reporter`); then the oracle's admin adds it to the set",
+            " (`rackstream reporter register`); then the oracle's admin adds it to the set",
         )
     return good(
         "reporter",
@@ -170,7 +170,7 @@ async def _dispute_window(oracle: MetricsOracle) -> Finding:
     return noted(
         "disputes",
         "the dispute window is 0 s: figures are final at once and cannot be disputed. The oracle's"
-        f" admin runs `rackstream run set_reporters --dispute-window {DISPUTE_WINDOW_SECONDS}`",
+        f" admin runs `rackstream dispute set-window {DISPUTE_WINDOW_SECONDS}`",
     )
 
 

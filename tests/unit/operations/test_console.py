@@ -1,4 +1,4 @@
-"""investor_verbs.py and status.py: what investors and operators are shown."""
+"""investor_verbs.py: what investors are shown."""
 
 from __future__ import annotations
 
@@ -15,22 +15,15 @@ from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
 from rackstream.cli.console import views
 from rackstream.cli.console.investor_verbs import InvestorConsole
-from rackstream.cli.console.status import show
 from rackstream.deployment.record import Record
-from rackstream.deployment.role_holders import holders_by_role
 from rackstream.deployment.system import System, deploy_share
-from rackstream.domain.signing.signatures import Signer
 from rackstream.operations import clusters, income, payments
 from rackstream.operations.lifecycle import retirement
-from rackstream.operations.reporting import reporters
-from rackstream.operations.reporting.reporters import next_step
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
-from tests.support.reporters import BOND
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
 
 DAY = 86_400
@@ -425,78 +418,3 @@ def test_verb__fault_of_ours__keeps_its_trace(
 
     with pytest.raises(ZeroDivisionError):
         shown("clusters")
-
-
-# -- status ------------------------------------------------------------------------------------
-
-
-def _status(record: Record) -> tuple[bool, str]:
-    output = io.StringIO()
-    agrees = show(record, Console(file=output, width=80, color_system=None))
-    return agrees, output.getvalue()
-
-
-def test_show__sound_deployment__agrees_and_fits_80_columns(
-    market: Market, oracle_admin: AccountAPI
-) -> None:
-    agrees, text = _status(market.record)
-
-    assert agrees
-    assert "All contracts have the recorded code and sources." in text
-    rows = {row[0]: row for row in _rows(text)}
-    for key, entry in market.record.contracts().items():
-        assert rows[key][1:] == [entry.address, market.record.release_of(key).name]
-    assert rows["oracle admin"][1] == oracle_admin.address
-    assert rows["issuer of cluster 1"][1] == market.life.issuer.address
-    assert not re.search(r"role \d", text)
-    first, _, income, _ = [row for row in _rows(text) if row[0] in ("1", "2")]
-    assert first[1:4] == ["Live", "RACK1", "400"]
-    assert income[1:4] == ["$1,000.00", "$0.00", "$900.00"]
-    # The record's path depends on the machine, and commands are wrapped by the terminal.
-    tables = [line for line in text.splitlines() if line[:1] in "│┃┏├└"]
-    assert max(map(len, tables)) <= 80
-
-
-def test_show__changed_code__is_red_and_ends_there(market: Market) -> None:
-    address = market.record.addresses()["MetricsOracle"]
-    chain.provider.make_request("anvil_setCode", [address, "0x00"])
-
-    agrees, text = _status(market.record)
-
-    assert not agrees
-    lines = _rows(text)
-    assert lines[[row[0] for row in lines].index("MetricsOracle") + 1] == ["", "", "differs"]
-    assert "MetricsOracle: code is" in text
-    assert "Roles" not in text
-
-
-def test_holders_by_role__revoked_power__is_not_shown(
-    market: Market, admin: AccountAPI, guardian: AccountAPI
-) -> None:
-    assert holders_by_role(market.record)[roles.GUARDIAN_ROLE] == [guardian.address]
-
-    market.system.authority.revokeRole(roles.GUARDIAN_ROLE, guardian, sender=admin)
-
-    assert roles.GUARDIAN_ROLE not in holders_by_role(market.record)
-
-
-def test_next_step__from_no_reporter_to_a_dispute_window__names_the_command(
-    market: Market, deployer: AccountAPI, customer: AccountAPI, oracle_admin: AccountAPI
-) -> None:
-    system, record = market.system, market.record
-    assert "`rackstream run register_reporter`" in str(next_step(record))
-
-    system.stablecoin.mint(customer, BOND, sender=deployer)
-    key = Signer(bytes(key_of("hot").key))
-    proof = reporters.possession(system, str(customer.address), key)
-    reporters.register(system, customer, key.address, proof, BOND)
-    assert f"`rackstream run set_reporters {customer.address}`" in str(next_step(record))
-
-    reporters.schedule(system, [str(customer.address)], oracle_admin)
-    assert "`rackstream run set_reporters --activate`" in str(next_step(record))
-
-    system.reporter_registry.activate(sender=customer)
-    assert "`rackstream run set_reporters --dispute-window 3600`" in str(next_step(record))
-
-    system.oracle.setDisputeWindow(3_600, sender=oracle_admin)
-    assert next_step(record) is None

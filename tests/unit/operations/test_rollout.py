@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -11,13 +10,11 @@ from pathlib import Path
 import pytest
 from ape import chain, project
 from ape.api import AccountAPI
-from rich.console import Console
 
 from rackstream.chain import deployments, roles
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.networks import MAIN_NETWORKS
-from rackstream.cli.console import status
 from rackstream.deployment import artifacts, rollout, system
 from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record
@@ -25,6 +22,7 @@ from rackstream.deployment.rollout import granted_so_far, roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.errors import DeploymentError
 from rackstream.localnet import cluster_setup
+from tests.support.commands import Terminal
 from tests.support.usd import make_older
 from tests.support.versions import installed, without, without_market
 
@@ -94,12 +92,11 @@ def test_roll_out__market_that_was_a_preview__stays_in_use_and_gets_loans(
 
     list(roll_out(deployer, role_holders, None, tmp_path))
 
-    record, output = Record(tmp_path), Console(file=io.StringIO())
+    record = Record(tmp_path)
     assert record.deployment.previews == previews
     assert list(record.contracts()) == [*contracts, "ShareLoans"]
     assert record.deployment.address_of("Leases") == previews["Leases"].address
-    assert status.show(record, output)
-    assert output.file.getvalue().count("preview ") == 2
+    assert Terminal(tmp_path).ok("platform status").count("preview ") == 2
 
 
 def test_with_market__record_with_a_part_of_it__deploys_only_the_rest(

@@ -334,7 +334,7 @@ def _follow(queue: _Queue, accepted: dict[ClusterId, int], event: TimedEvent) ->
             subject,
             event.place,
             reason="a dispute was settled on other figures than the reported ones",
-            remedy=f"rackstream run settle_dispute --cluster {cluster_id} --epoch {epoch} shows it",
+            remedy=f"rackstream dispute view {cluster_id} --epoch {epoch} shows it",
         )
     lines = _figure_lines(ClusterFigures.unpack(waited), ClusterFigures.unpack(figures))
     return Finding(Section.REPORTS, subject, event.place, lines)

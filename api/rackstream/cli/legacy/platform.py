@@ -9,11 +9,13 @@ import click
 
 from rackstream.cli.deploy import deploy_options, deploy_with_ape
 from rackstream.cli.legacy.spelling import NetworkCommand, old, same, yes_option
+from rackstream.cli.status import status as status_verb
 from rackstream.features.platform import commands
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
 
+status = same("status", status_verb)
 mint_test_usd = same("mint_test_usd", commands.mint)
 
 export_abis = copy(commands.export_abis)

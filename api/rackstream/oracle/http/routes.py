@@ -304,8 +304,9 @@ async def get_gpus(
     responses=problems(503),
 )
 async def get_equivocations(request: Request) -> schemas.Equivocations:
-    """One proof for each reporter and round, newest first, at most 100. `rackstream run challenge`
-    submits an entry to the chain, which pays half of the reporter's bond to the submitter."""
+    """One proof for each reporter and round, newest first, at most 100.
+    `rackstream dispute prove-equivocation` submits an entry to the chain, which pays half of the
+    reporter's bond to the submitter."""
     proofs = await reporter_of(request).equivocation_detector.equivocations()
     return schemas.Equivocations(equivocations=[responses.equivocation(one) for one in proofs])
 

@@ -11,23 +11,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 import httpx
 
-from rackstream.deployment.system import System
-from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint, to_hex
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import InvalidInput, Malformed, NotFound, reason_of
+from rackstream.features.reporters import posted_reports
+from rackstream.features.reporters.figures import describe_figures
 from rackstream.formatting import percent
-from rackstream.operations.events import newest_first
-from rackstream.operations.reporting import posted_reports
 from rackstream.types import UINT32_MAX, UINT256_MAX, Digest
-
-ZERO_ADDRESS = "0x" + "00" * 20
 
 
 @dataclass(frozen=True)
@@ -56,27 +55,29 @@ class ProvenSample(NamedTuple):
     proof: list[Digest]
 
 
-def fetch(url: str, cluster_id: int, epoch: int, gpu: str | None, at_ms: int | None) -> Any:
+async def fetch(
+    url: str, cluster_id: int, epoch: int, gpu: str | None = None, at_ms: int | None = None
+) -> dict[str, Any]:
     """Request an epoch's report from the reporter at `url`.
 
     With `gpu`, the answer includes proofs of that GPU's first and last sample, or of the one at
     `at_ms`. Raises NotFound with the reporter's message, or InvalidInput if the answer is not JSON.
     """
     parameters = {"gpu": gpu, "atMs": at_ms}
-    return _answer(
+    return await _answer(
         url,
         f"/v1/clusters/{cluster_id}/reports/{epoch}",
         {name: value for name, value in parameters.items() if value is not None},
     )
 
 
-def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
+async def fetch_gpus(url: str, cluster_id: int, root: bytes) -> GpuSet:
     """Request the registered set of GPUs with this root from the reporter at `url`.
 
     Raises as `fetch`, and InvalidInput if the returned set has another root.
     """
     path = f"/v1/clusters/{cluster_id}/gpus"
-    gpus = GpuSet.from_json(_answer(url, path, {"root": "0x" + root.hex()}))
+    gpus = GpuSet.from_json(await _answer(url, path, {"root": "0x" + root.hex()}))
     if gpus.root != root:
         raise InvalidInput(
             f"{url} returned a set of GPUs with root 0x{gpus.root.hex()}, expected 0x{root.hex()}",
@@ -101,50 +102,67 @@ def binding(report: Mapping[str, Any]) -> Binding:
 def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
     """The samples in a reporter's answer. Raises InvalidInput with the malformed field."""
     entries = report.get("samples") or []
-    if not isinstance(entries, list) or not all(isinstance(one, Mapping) for one in entries):
+    if not isinstance(entries, list) or not all(isinstance(entry, Mapping) for entry in entries):
         raise Malformed("samples", entries, "a list of objects")
     return [_proven(entry) for entry in entries]
 
 
-def verify(system: System, report: Mapping[str, Any]) -> Iterator[Check]:
-    """Check a reporter's answer against the chain.
+def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> None:
+    """Raise InvalidInput if the answer is about another cluster or epoch: its proofs could hold."""
+    bound = binding(report)
+    found = ClusterFigures.unpack(bound.figures).cluster_id, bound.epoch
+    if found != (cluster_id, epoch):
+        raise InvalidInput(
+            f"the reporter answered for cluster {found[0]} in epoch {found[1]}, not for cluster"
+            f" {cluster_id} in epoch {epoch}",
+            value=found,
+            limit=(cluster_id, epoch),
+        )
 
-    Raises InvalidInput with the malformed field.
-    """
+
+async def verify(platform: Platform, report: Mapping[str, Any]) -> list[Check]:
+    """Check a reporter's answer against the chain. Raises InvalidInput with the malformed field."""
     bound = binding(report)
     root, epoch = bound.root, bound.epoch
     set_id = parse_uint(report.get("reporterSetId"), "reporterSetId", UINT32_MAX)
     packed = parse_uint(report.get("packedFigures"), "packedFigures", UINT256_MAX)
-    record = system.oracle.report(root)
-    yield Check(
-        f"report {report['root']} of epoch {epoch} by reporter set {set_id} is on chain",
-        (int(record.epoch), int(record.reporterSetId)) == (epoch, set_id) and epoch > 0,
-    )
+    record = await platform.oracle.report(root)
     cluster_id = ClusterFigures.unpack(bound.figures).cluster_id
-    yield Check(
-        f"its root commits to the returned figures of cluster {cluster_id} and its samples",
-        bool(system.oracle.verifyFigures(*bound)),
-    )
-    transaction = posted_reports.read_transaction(
-        parse_digest((report.get("transaction") or {}).get("hash"), "transaction.hash")
-    )
-    yield _check_counted(system, bound, packed, int(transaction["blockNumber"], 16))
-    yield from _check_signers(system, root, transaction)
-    for one in samples(report):
-        yield _check_sample(system, bound, one)
+    transaction = await _transaction(platform, report, root)
+    return [
+        Check(
+            f"report {to_hex(root)} of epoch {epoch} by reporter set {set_id} is on chain",
+            (record.epoch, record.reporter_set_id) == (epoch, set_id) and epoch > 0,
+        ),
+        Check(
+            f"its root commits to the returned figures of cluster {cluster_id} and its samples",
+            await platform.oracle.read("verifyFigures", *bound),
+        ),
+        await _check_counted(platform, bound, packed, int(transaction["blockNumber"], 16)),
+        *await _check_signers(platform, root, transaction),
+        *[await _check_sample(platform, bound, sample) for sample in samples(report)],
+    ]
 
 
-def _check_counted(system: System, bound: Binding, packed: int, from_block: int) -> Check:
+async def _transaction(
+    platform: Platform, report: Mapping[str, Any], root: Digest
+) -> Mapping[str, Any]:
+    """The transaction that the reporter names. Nodes index only recent transactions, so an old one
+    is found through its event."""
+    named = parse_digest((report.get("transaction") or {}).get("hash"), "transaction.hash")
+    found = await platform.client.request("eth_getTransactionByHash", [to_hex(named)])
+    return found or await posted_reports.posting_transaction(platform, root)
+
+
+async def _check_counted(platform: Platform, bound: Binding, packed: int, from_block: int) -> Check:
     """Whether the contract uses the returned figures, and why if they are not the reported ones."""
     figures = ClusterFigures.unpack(bound.figures)
-    events = newest_first(
-        "MetricsOracle",
-        str(system.oracle.address),
+    events = platform.oracle.newest_first(
         ["FiguresPosted", "FiguresFinal", "EnergyLapsed", "FiguresHeld", "FiguresSettled"],
         from_block=from_block,
         first_indexed=figures.cluster_id,
     )
-    of_epoch = [one for one in events if one.fields["epoch"] == bound.epoch]
+    of_epoch = [event async for event in events if event.fields["epoch"] == bound.epoch]
     posted: dict[str, list[int]] = {}
     for event in reversed(of_epoch):
         if event.name != "EnergyLapsed":
@@ -159,7 +177,7 @@ def _check_counted(system: System, bound: Binding, packed: int, from_block: int)
     if counted != taken:
         what = (
             "the contract uses other figures since a dispute was settled:"
-            f" {posted_reports.describe_figures(counted)}"
+            f" {describe_figures(ClusterFigures.unpack(counted))}"
         )
     elif settled:
         what += "; a dispute confirmed them"
@@ -176,29 +194,28 @@ def _check_counted(system: System, bound: Binding, packed: int, from_block: int)
     )
 
 
-def _check_signers(system: System, root: Digest, transaction: Mapping[str, Any]) -> Iterator[Check]:
+async def _check_signers(
+    platform: Platform, root: Digest, transaction: Mapping[str, Any]
+) -> list[Check]:
     """Whether registered operators signed; no check if another contract posted the report."""
     call = posted_reports.decode_call(transaction, root)
     if call is None:
-        return
-    signers = posted_reports.signers(system, call)
-    operators = {system.reporter_registry.operatorOf(signer) for signer in signers} - {ZERO_ADDRESS}
-    yield Check(
-        f"{len(signers)} different registered operators signed it, with the keys"
-        f" {', '.join(signers)}",
-        len(operators) == len(signers),
-    )
+        return []
+    signers = await posted_reports.signers(platform, call)
+    registry = platform.contract("ReporterRegistry")
+    operators = {await registry.read("operatorOf", signer) for signer in signers} - {ZERO_ADDRESS}
+    keys = ", ".join(signers)
+    what = f"{len(signers)} different registered operators signed it, with the keys {keys}"
+    return [Check(what, len(operators) == len(signers))]
 
 
-def _check_sample(system: System, bound: Binding, proven: ProvenSample) -> Check:
+async def _check_sample(platform: Platform, bound: Binding, proven: ProvenSample) -> Check:
     gpu, at_ms, busy, billable, energy, _ = proven.sample
     return Check(
         f"a sample of GPU 0x{gpu.hex()} is included: at {at_ms} ms, {percent(busy, 10_000)} busy,"
         f" {percent(billable, 10_000)} billable, energy counter {energy:,} mJ",
-        bool(
-            system.oracle.verifySample(
-                bound.root, bound.epoch, bound.figures, bound.proof, proven.sample, proven.proof
-            )
+        await platform.oracle.read(
+            "verifySample", bound.root, bound.epoch, bound.figures, bound.proof, *proven
         ),
     )
 
@@ -227,14 +244,17 @@ def _proof(nodes: object, field: str) -> list[Digest]:
     return [parse_digest(node, field) for node in nodes]
 
 
-def _answer(url: str, path: str, parameters: Mapping[str, Any]) -> Any:
+async def _answer(url: str, path: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
     try:
-        response = httpx.get(url.rstrip("/") + path, params=dict(parameters), timeout=30)
+        async with httpx.AsyncClient(timeout=30) as client:
+            response = await client.get(url.rstrip("/") + path, params=dict(parameters))
         content = response.json()
-    except (httpx.HTTPError, ValueError) as error:
+    except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
         raise InvalidInput(
             f"the reporter at {url} gave no valid answer: {reason_of(error)}", value=url
         ) from error
+    if not isinstance(content, dict):
+        raise InvalidInput(f"the reporter at {url} gave no valid answer: no JSON object", value=url)
     if response.status_code != httpx.codes.OK:
         raise NotFound(str(content.get("detail", response.status_code)), value=path)
     return content

@@ -1,19 +1,21 @@
-"""report_verification.py: why something else is counted than was reported, and no excuse."""
+"""Checks of a reporter's answer, also when other figures count than were reported."""
 
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
-from rackstream.operations.reporting import disputes, report_verification
+from rackstream.features.reporters import verification
+from rackstream.features.reporters.plans import disputes
 from tests.support.court import Court
 from tests.support.oracle import Figures
 
 
 def counting(court: Court, told: dict[str, Any]) -> tuple[bool, str]:
     """Whether all holds, and what is said of what is counted."""
-    checks = list(report_verification.verify(court.system, told))
+    checks = court.clerk.read(lambda platform: verification.verify(platform, told))
     return all(check.holds for check in checks), checks[2].what
 
 
@@ -38,11 +40,11 @@ def test_verify__energy_too_late__said_and_holds(court: Court) -> None:
 def test_verify__disputed__said_until_it_is_settled_and_what_then(court: Court) -> None:
     figures = court.figures()
     subject = court.post(figures)
-    disputes.challenge(court.system, subject, "more", court.challenger)
+    court.clerk.send(court.challenger, disputes.challenge, *subject, "more")
     holds, what = counting(court, court.told(subject, figures))
     assert holds
     assert what == "the figures are disputed: the contract uses none until the dispute is settled"
-    disputes.correct(court.system, subject, {"energyWh": 3}, True, court.arbiter)
+    court.clerk.send(court.arbiter, disputes.correct, *subject, {"energyWh": 3}, True)
     holds, what = counting(court, court.told(subject, figures, court.figures(energy_wh=3)))
     assert holds
     assert "a dispute was settled: energyWh=3, contracted" in what
@@ -54,8 +56,8 @@ def test_verify__disputed__said_until_it_is_settled_and_what_then(court: Court) 
 def test_verify__dispute_lost__figures_stand(court: Court) -> None:
     figures = court.figures()
     subject = court.post(figures)
-    disputes.challenge(court.system, subject, "more", court.challenger)
-    disputes.uphold(court.system, subject, court.arbiter)
+    court.clerk.send(court.challenger, disputes.challenge, *subject, "more")
+    court.clerk.send(court.arbiter, disputes.uphold, *subject)
     holds, what = counting(court, court.told(subject, figures))
     assert holds
     assert what.endswith("; a dispute confirmed them")
@@ -70,3 +72,23 @@ def test_verify__other_figures_than_the_root_binds__nothing_explains_it(
     counted: Figures | None = lie if is_told_so else None
     holds, _ = counting(court, court.told(subject, true, counted))
     assert not holds
+
+
+def test_verify_command__true_false_or_other_answer__exit_status(court, terminal, monkeypatch):
+    subject = court.post(court.figures())
+    told = court.told(subject, court.figures())
+    monkeypatch.setattr(verification, "fetch", AsyncMock(return_value=told))
+    line = f"{subject} --url http://127.0.0.1:1"
+    assert [check["holds"] for check in terminal.json(f"reporter verify {line}")] == [True] * 4
+    other = f"reporter verify {subject._replace(epoch=7)} --url http://127.0.0.1:1"
+    assert f"in epoch {subject.epoch}, not for" in terminal.refused(other)
+
+    told["sampleRoot"] = "0x" + "11" * 32
+    result = terminal.old(f"verify_report --cluster {line}")
+    assert result.exit_code == 1
+    assert "✗ its root commits" in result.stdout
+
+
+def test_verify__transaction_not_in_the_index__found_by_its_event(court):
+    told = court.told(court.post(court.figures()), court.figures())
+    assert counting(court, told | {"transaction": {"hash": "0x" + "11" * 32}})[0]

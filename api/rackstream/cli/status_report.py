@@ -1,0 +1,187 @@
+"""A platform's status: verified contracts, role holders, reporters and clusters.
+
+All tables fit a terminal of 80 columns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+
+from rich.console import RenderableType
+from rich.markup import escape
+from rich.table import Table
+from rich.text import Text
+
+from rackstream.chain import roles, verification
+from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.plan import NEXT_BLOCK
+from rackstream.chain.platform import Platform
+from rackstream.chain.verification import Finding, OtherLocalChain
+from rackstream.chain.views import RATE_SCALE, ClusterStatus
+from rackstream.features.platform.reader import holders_by_role
+from rackstream.features.reporters.messages import next_step
+from rackstream.features.reporters.reader import ever_registered, read_set
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, shares
+from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class ContractRow:
+    name: str
+    address: Address
+    release: str
+
+
+@dataclass(frozen=True, slots=True)
+class Oracle:
+    reporters: tuple[Address, ...]
+    quorum: int
+    dispute_window_seconds: int
+    next_step: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterRow:
+    """`symbol` is None before the cluster's share is registered."""
+
+    cluster_id: int
+    status: ClusterStatus
+    symbol: str | None
+    issued: int
+    authorised: int
+    available_gpu_seconds: int
+    contracted_gpu_seconds: int
+    reading_age_seconds: int
+    is_stale: bool
+    received_usd6: int
+    escrowed_usd6: int
+    holders_usd6: int
+    holders_usd6_per_day: int
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """`oracle` is None, and roles and clusters are empty, if a contract has unexpected code."""
+
+    chain_id: int
+    record: str
+    contracts: list[ContractRow]
+    findings: list[Finding]
+    money_note: str | None
+    is_interrupted: bool
+    roles: dict[str, list[Address]] = field(default_factory=dict)
+    oracle: Oracle | None = None
+    clusters: list[ClusterRow] = field(default_factory=list)
+
+
+async def read_status(platform: Platform, record: str) -> Status:
+    """Raises OtherLocalChain if none of the record's contracts exist."""
+    deployment, released = platform.deployment, platform.deployment.released
+    if await verification.is_of_another_local_chain(platform):
+        raise OtherLocalChain(record, len(released))
+    contracts = [
+        ContractRow(
+            key, entry.address, platform.releases.of(key).name if key in released else "preview"
+        )
+        for key, entry in {**deployment.singletons, **released}.items()
+    ]
+    findings = await verification.findings(platform)
+    is_interrupted = deployment.pending is not None
+    status = Status(
+        platform.chain_id, record, contracts, findings, deployment.money_note, is_interrupted
+    )
+    if any(finding.what == "code" for finding in findings):
+        return status
+    holders = await holders_by_role(platform)
+    count = await platform.registry.cluster_count()
+    return replace(
+        status,
+        roles={roles.name_of(role) or f"role {role}": holders[role] for role in holders},
+        oracle=await _read_oracle(platform),
+        clusters=[await _read_cluster(platform, number) for number in range(1, count + 1)],
+    )
+
+
+async def _read_oracle(platform: Platform) -> Oracle:
+    reporters, keys = await read_set(platform), await platform.oracle.reporters()
+    registered = [] if reporters.members else await ever_registered(platform)
+    quorum = await platform.oracle.quorum() if keys else 0
+    return Oracle(keys, quorum, reporters.dispute_window_seconds, next_step(reporters, registered))
+
+
+async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
+    oracle, cluster = platform.oracle, await platform.registry.cluster(cluster_id)
+    reading = await oracle.reading(cluster_id)
+    income = await platform.waterfall.state(cluster_id, block=NEXT_BLOCK)
+    symbol, issued, rate = None, 0, 0
+    if cluster.share is not None:
+        share = ClusterShare(platform.client, cluster.share)
+        symbol, issued = await share.symbol(), await share.total_supply()
+        rate = (await share.read("streamState", block=NEXT_BLOCK)).ratePerSecond
+    return ClusterRow(
+        cluster_id,
+        cluster.status,
+        symbol,
+        issued,
+        cluster.authorised_shares,
+        reading.available_gpu_seconds,
+        reading.contracted_gpu_seconds,
+        await oracle.age_seconds(cluster_id, block=NEXT_BLOCK),
+        await oracle.is_stale(cluster_id, block=NEXT_BLOCK),
+        income.received,
+        income.escrowed,
+        income.holders_assigned,
+        rate * SECONDS_A_DAY // RATE_SCALE,
+    )
+
+
+def render(status: Status) -> Iterator[RenderableType]:
+    title = escape(f"Chain {status.chain_id}: {status.record}")
+    contracts = table_of(title, "contract", "address", "release")
+    differing = {finding.key for finding in status.findings}
+    for row in status.contracts:
+        mark = "\n[red]differs[/red]" if row.name in differing else ""
+        contracts.add_row(row.name, row.address, escape(row.release) + mark)
+    yield contracts
+    if status.money_note is not None:
+        yield Text(status.money_note, "yellow")
+    yield from (Text(str(finding), "red") for finding in status.findings)
+    if not status.findings:
+        yield "All contracts have the recorded code and sources."
+    if status.is_interrupted:
+        yield "A deployment was interrupted. `rackstream platform deploy` continues it."
+    if status.oracle is None:
+        return
+    holders = table_of("Roles", "role", "held by")
+    for role, accounts in status.roles.items():
+        holders.add_row(role, "\n".join(accounts))
+    yield holders
+    oracle = table_of("Oracle", "property", "value")
+    oracle.add_row("reporters", "\n".join(status.oracle.reporters) or "none")
+    oracle.add_row("quorum", str(status.oracle.quorum or "–"))
+    oracle.add_row("dispute window", f"{status.oracle.dispute_window_seconds:,} s")
+    yield oracle
+    if status.oracle.next_step is not None:
+        yield status.oracle.next_step
+    yield from _cluster_tables(status.clusters)
+
+
+def _cluster_tables(rows: list[ClusterRow]) -> tuple[Table, Table]:
+    clusters = table_of("Clusters", "id", "status", "share")
+    numbers(clusters, "issued", "availability", "last reading")
+    income = table_of("Income of the clusters", "id")
+    numbers(income, "received", "escrowed", "holders", "holders a day")
+    for row in rows:
+        clusters.add_row(
+            str(row.cluster_id),
+            row.status.name.capitalize(),
+            escape(row.symbol or "none"),
+            f"{shares(row.issued)}\n[dim]of {shares(row.authorised)}[/dim]",
+            percent(row.available_gpu_seconds, row.contracted_gpu_seconds),
+            f"{row.reading_age_seconds:,} s" + ("\n[red]stale[/red]" if row.is_stale else ""),
+        )
+        amounts = row.received_usd6, row.escrowed_usd6, row.holders_usd6, row.holders_usd6_per_day
+        income.add_row(str(row.cluster_id), *map(dollars, amounts))
+    return clusters, income

@@ -1,0 +1,344 @@
+"""`rackstream reporter` and `rackstream dispute`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    InputFile,
+    SixDecimals,
+    Wallet,
+    again_option,
+    cluster_argument,
+    epoch_option,
+)
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+reporter = Noun("reporter", "Register reporters, and verify their figures.")
+dispute = Noun("dispute", "Dispute posted figures, and settle disputes.")
+
+PROOFS: Final = {"hardware": (), "root": ("url",), "energy": ("url", "gpu")}
+"""The options that each proof needs."""
+
+WINDOW: Final = click.IntRange(0, 86_400)
+
+
+@reporter.reads("list")
+async def list_reporters(run: Run) -> None:
+    """Show the active set of reporters, the scheduled one, and the dispute window."""
+    from rackstream.features.reporters import messages, reader
+
+    reporters = await reader.read_set(run.platform)
+    run.show(reporters, *messages.describe_set(reporters))
+
+
+@reporter.reads("view", has_account=True)
+@click.argument("operator", type=Wallet(), required=False)
+async def view_operator(run: Run, operator: Address | None) -> None:
+    """Show an operator's key and bond. Default: yours."""
+    from rackstream.features.reporters import messages, reader
+
+    entry = await reader.read_operator(run.platform, operator or run.address)
+    run.show(entry, messages.describe_operator(entry))
+
+
+@reporter.sends("register", signer="the operator")
+@click.option("--key", type=Wallet(), required=True, help="Address of the reporter key.")
+@click.option(
+    "--possession",
+    required=True,
+    help="Proof by the key, printed by `rackstream oracle possession --operator ADDRESS`.",
+)
+@click.option("--bond", type=SixDecimals(), help="Bond in dollars. Default: the minimum.")
+async def register(run: Run, key: Address, possession: str, bond: int | None) -> None:
+    """Register a reporter's key with a bond, or replace the key.
+
+    A new key takes effect at once if the operator is in no set. Otherwise anybody can activate it a
+    day later: `rackstream reporter set activate`.
+    """
+    from rackstream.domain.signing.codec import parse_hex
+    from rackstream.features.reporters.plans import reporters
+    from rackstream.features.reporters.reader import read_operator
+
+    proof = parse_hex(possession, "possession", 65)
+    if (await read_operator(run.platform, run.address)).key is None:
+        await run.send(await reporters.register(run.platform, run.address, key, proof, bond))
+    elif bond is None:
+        await run.send(await reporters.change_key(run.platform, run.address, key, proof))
+    else:
+        raise click.UsageError(
+            f"{run.address} is already registered: `rackstream reporter bond add DOLLARS` adds to"
+            " its bond"
+        )
+    await view_operator.call(run)
+
+
+@reporter.reads("verify")
+@cluster_argument
+@epoch_option
+@click.option("--url", required=True, help="A reporter, such as http://127.0.0.1:8080.")
+@click.option("--gpu", help="UUID or id of a GPU, to check its first and last sample too.")
+@click.option(
+    "--at-ms", type=int, help="With --gpu: check the sample with this time in Unix milliseconds."
+)
+async def verify(
+    run: Run, cluster_id: int, epoch: int, url: str, gpu: str | None, at_ms: int | None
+) -> None:
+    """Compare a reporter's figures and proofs of an epoch with the chain.
+
+    Exit status 1 if they differ.
+    """
+    from rackstream.features.reporters import verification
+
+    if gpu is None and at_ms is not None:
+        raise click.UsageError("--at-ms needs --gpu")
+    report = await verification.fetch(url, cluster_id, epoch, gpu, at_ms)
+    verification.require_subject(report, cluster_id, epoch)
+    checks = await verification.verify(run.platform, report)
+    run.show(checks, *(f"{'✓' if check.holds else '✗'} {check.what}" for check in checks))
+    if not all(check.holds for check in checks):
+        raise click.ClickException("the reporter's answer differs from the chain, see ✗ above")
+
+
+bonds = reporter.noun("bond", "Add to an operator's bond, or get it back.")
+
+
+@bonds.sends("add", signer="the operator")
+@click.argument("usd6", metavar="DOLLARS", type=SixDecimals())
+@again_option
+async def add_bond(run: Run, usd6: int, again: bool) -> None:
+    """Add to your bond."""
+    from rackstream.features.reporters.plans import reporters
+
+    await run.send(await reporters.add_bond(run.platform, run.address, usd6), again=again)
+    await view_operator.call(run)
+
+
+@bonds.sends("leave", signer="the operator")
+async def leave(run: Run) -> None:
+    """Request your bond back. It stays at stake for another 14 days."""
+    from rackstream.features.reporters.plans import reporters
+
+    await run.send(await reporters.leave(run.platform, run.address))
+    await view_operator.call(run)
+
+
+@bonds.sends("withdraw", signer="the operator")
+async def withdraw_bond(run: Run) -> None:
+    """Withdraw your bond, 14 days after you left."""
+    from rackstream.features.reporters.plans import reporters
+    from rackstream.formatting import price
+
+    sent = await run.send(await reporters.withdraw_bond(run.platform, run.address))
+    (event,) = sent.events(run.platform.contract("ReporterRegistry"), "BondWithdrawn")
+    usd6 = event.fields["amountUsd6"]
+    run.say(f"{price(usd6)} paid to {run.address}", amountUsd6=usd6)
+    await view_operator.call(run)
+
+
+sets = reporter.noun("set", "Change the set of reporters.")
+
+
+@sets.sends("schedule", signer="the oracle admin")
+@click.argument("operators", type=Wallet(), nargs=-1, required=True)
+async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
+    """Schedule the next set of reporters.
+
+    OPERATORS are the accounts of registered operators, in the order in which their reporters
+    propose reports. Anybody can activate the set a day later, the first set at once.
+    """
+    from rackstream.features.reporters.plans import reporters
+
+    await run.send(await reporters.schedule_set(run.platform, run.address, operators))
+    await list_reporters.call(run)
+
+
+@sets.sends("activate", signer="anybody")
+async def activate_set(run: Run) -> None:
+    """Activate the scheduled set and the new keys that are due."""
+    from rackstream.features.reporters.plans import reporters
+
+    await run.send(await reporters.activate_set(run.platform, run.address))
+    await list_reporters.call(run)
+
+
+@sets.sends("cancel", signer="the oracle admin")
+async def cancel_set(run: Run) -> None:
+    """Cancel the scheduled set."""
+    from rackstream.features.reporters.plans import reporters
+
+    await run.send(await reporters.cancel_set(run.platform, run.address))
+    await list_reporters.call(run)
+
+
+@dispute.reads("view")
+@cluster_argument
+@epoch_option
+async def view_case(run: Run, cluster_id: int, epoch: int) -> None:
+    """Show an epoch's pending figures, or their dispute."""
+    from rackstream.features.reporters import messages, reader
+
+    case = await reader.read_case(run.platform, cluster_id, epoch)
+    run.show(case, *messages.describe_case(case))
+
+
+@dispute.sends("open", signer="anybody; it earns the reward")
+@cluster_argument
+@epoch_option
+@click.option(
+    "--statement", help="For the arbiter: what is wrong, and where the evidence is. Needs a bond."
+)
+@click.option(
+    "--refute",
+    type=click.Choice(list(PROOFS)),
+    help="Prove the fault on chain. hardware: more energy than the hardware can draw. root: other"
+    " figures than the report's root commits to. energy: less energy than one GPU used.",
+)
+@click.option("--url", help="Reporter with the proofs, such as http://127.0.0.1:8080.")
+@click.option("--gpu", help="UUID or id of the GPU that used more energy.")
+async def open_dispute(
+    run: Run,
+    cluster_id: int,
+    epoch: int,
+    statement: str | None,
+    refute: str | None,
+    url: str | None,
+    gpu: str | None,
+) -> None:
+    """Dispute posted figures, with a statement for the arbiter or with a proof.
+
+    Figures can be disputed until their dispute window ends.
+    """
+    from rackstream.features.reporters.plans import disputes
+
+    if (statement is None) == (refute is None):
+        raise click.UsageError("exactly one of --statement and --refute is required")
+    check_proof_options(refute, url, gpu)
+    subject = run.platform, run.address, cluster_id, epoch
+    if statement is not None:
+        plan = await disputes.challenge(*subject, statement)
+    elif url is None:
+        plan = await disputes.refute_by_hardware(*subject)
+    elif gpu is None:
+        plan = await disputes.refute_by_root(*subject, url)
+    else:
+        plan = await disputes.refute_by_energy(*subject, url, gpu)
+    await run.send(plan)
+    await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
+
+
+def check_proof_options(refute: str | None, url: str | None, gpu: str | None) -> None:
+    given = tuple(name for name, value in (("url", url), ("gpu", gpu)) if value is not None)
+    if given != PROOFS.get(refute or "", ()):
+        raise click.UsageError(
+            "--refute root needs --url, --refute energy needs --url and --gpu; nothing else does"
+        )
+
+
+@dispute.sends("rule", signer="the arbiter")
+@cluster_argument
+@epoch_option
+@click.option("--stand", is_flag=True, help="The posted figures are correct.")
+@click.option(
+    "--figures",
+    metavar="NAME=NUMBER,…",
+    help="Correct these figures, such as energyWh=4900,billableGpuSeconds=0.",
+)
+@click.option(
+    "--blame", is_flag=True, help="With --figures: the reporters that signed are at fault."
+)
+async def rule(
+    run: Run, cluster_id: int, epoch: int, stand: bool, figures: str | None, blame: bool
+) -> None:
+    """Decide which figures count."""
+    from rackstream.features.reporters.figures import parse_changes
+    from rackstream.features.reporters.plans import disputes
+
+    if stand == (figures is not None):
+        raise click.UsageError("exactly one of --stand and --figures is required")
+    subject = run.platform, run.address, cluster_id, epoch
+    if figures is not None:
+        await run.send(await disputes.correct(*subject, parse_changes(figures), blame))
+    elif blame:
+        raise click.UsageError("--blame needs --figures")
+    else:
+        await run.send(await disputes.uphold(*subject))
+    await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
+
+
+@dispute.sends("expire", signer="anybody")
+@cluster_argument
+@epoch_option
+async def expire(run: Run, cluster_id: int, epoch: int) -> None:
+    """Settle a dispute after the arbiter's deadline."""
+    from rackstream.features.reporters.plans import disputes
+
+    await run.send(await disputes.expire(run.platform, run.address, cluster_id, epoch))
+    await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
+
+
+@dispute.sends("penalise", signer="anybody")
+@cluster_argument
+@epoch_option
+async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
+    """Collect the penalty from the reporters that are at fault."""
+    from rackstream.features.reporters.plans import disputes
+    from rackstream.formatting import price
+
+    sent = await run.send(await disputes.penalise(run.platform, run.address, cluster_id, epoch))
+    for event in sent.events(run.platform.contract("Disputes"), "SignerPenalised"):
+        run.say(f"{event.fields['signer']} paid a penalty of {price(event.fields['amountUsd6'])}")
+    await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
+
+
+@dispute.sends("prove-equivocation", signer="anybody; it earns the reward")
+@click.argument("evidence", metavar="FILE", type=InputFile())
+async def prove_equivocation(run: Run, evidence: Path) -> None:
+    """Prove that a reporter signed two different reports of one round.
+
+    FILE has an entry of a reporter's GET /v1/equivocations, as JSON.
+    """
+    from rackstream.config_files import read_text
+    from rackstream.features.reporters.plans import disputes
+    from rackstream.formatting import price
+
+    entry = read_text(evidence).encode()
+    sent = await run.send(await disputes.prove_equivocation(run.platform, run.address, entry))
+    (event,) = sent.events(run.platform.contract("ReporterRegistry"), "EquivocationProved")
+    fault = {name: event.fields[name] for name in ("operator", "forfeitedUsd6", "rewardUsd6")}
+    run.say(
+        f"{fault['operator']} lost its bond of {price(fault['forfeitedUsd6'])}; reward for"
+        f" {run.address}: {price(fault['rewardUsd6'])}"
+        f" (`rackstream dispute pay-rewards {run.address}` pays it)",
+        **fault,
+    )
+
+
+@dispute.sends("pay-rewards", signer="anybody")
+@click.argument("wallet", type=Wallet(), required=False)
+async def pay_rewards(run: Run, wallet: Address | None) -> None:
+    """Pay out a wallet's rewards and returned bonds. Default: yours."""
+    from rackstream.features.reporters.plans import disputes
+    from rackstream.formatting import price
+
+    wallet = wallet or run.address
+    sent = await run.send(await disputes.pay_rewards(run.platform, run.address, wallet))
+    usd6 = disputes.paid_usd6(run.platform, sent)
+    run.say(f"{price(usd6)} paid to {wallet}", amountUsd6=usd6)
+
+
+@dispute.sends("set-window", signer="the oracle admin")
+@click.argument("seconds", type=WINDOW)
+async def set_window(run: Run, seconds: int) -> None:
+    """Set how long figures can be disputed: at most a day. With 0 they are final at once."""
+    from rackstream.features.reporters.plans import disputes
+
+    await run.send(await disputes.set_window(run.platform, run.address, seconds))
+    run.say(f"dispute window: {seconds:,} s", disputeWindowSeconds=seconds)

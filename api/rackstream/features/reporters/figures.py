@@ -1,0 +1,43 @@
+"""A cluster's figures as people read and type them, under the names that the contracts use."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from rackstream.domain.signing.codec import parse_uint
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.errors import Malformed
+from rackstream.types import UINT32_MAX
+
+_FIELDS: Final = {
+    "energyWh": "energy_wh",
+    "contractedGpuSeconds": "contracted_gpu_seconds",
+    "availableGpuSeconds": "available_gpu_seconds",
+    "busyGpuSeconds": "busy_gpu_seconds",
+    "billableGpuSeconds": "billable_gpu_seconds",
+}
+
+
+def describe_figures(figures: ClusterFigures) -> str:
+    return ", ".join(f"{name}={getattr(figures, field):,}" for name, field in _FIELDS.items())
+
+
+def parse_changes(text: str) -> dict[str, int]:
+    """Parse figures such as `energyWh=4900,busyGpuSeconds=0`. Raises InvalidInput."""
+    changes: dict[str, int] = {}
+    for part in text.split(","):
+        name, _, value = part.strip().partition("=")
+        if name not in _FIELDS or name in changes:
+            raise Malformed(
+                "figures", part, f"NAME=NUMBER with each name once, out of {', '.join(_FIELDS)}"
+            )
+        changes[name] = parse_uint(value, name, UINT32_MAX)
+    return changes
+
+
+def with_changes(figures: ClusterFigures, changes: Mapping[str, int]) -> ClusterFigures:
+    """Raises Incoherent if a cluster cannot have the changed figures."""
+    fields: dict[str, Any] = {_FIELDS[name]: value for name, value in changes.items()}
+    return replace(figures, **fields)

@@ -1,0 +1,235 @@
+"""Sentences about reporters and disputes, and for the errors of their contracts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from rackstream.chain.explain import Reverts
+from rackstream.features.reporters.figures import describe_figures
+from rackstream.features.reporters.reader import Case, Dispute, DisputeState, Operator, ReporterSet
+from rackstream.formatting import counted, price, utc
+from rackstream.types import DISPUTE_WINDOW_SECONDS, Address
+
+_STATES: Final = {
+    DisputeState.OPEN: "challenged by",
+    DisputeState.REFUTED: "proved wrong by",
+    DisputeState.SETTLED: "settled; disputed by",
+}
+
+
+def describe_operator(operator: Operator) -> str:
+    """An operator's key, bond and pending changes, in one line."""
+    if operator.key is None:
+        return f"{operator.address} is not registered"
+    parts = [
+        f"{operator.address}: reporter key {operator.key}",
+        f"bond {price(operator.bond_usd6)}",
+        "in the active set" if operator.is_member else "not in the active set",
+    ]
+    if operator.next_key_at:
+        parts.append(
+            f"new key {operator.next_key}, can be activated from {utc(operator.next_key_at)}"
+        )
+    if operator.exit_at:
+        parts.append(f"leaving, bond can be withdrawn from {utc(operator.exit_at)}")
+    return "; ".join(parts)
+
+
+def describe_set(reporters: ReporterSet) -> Iterator[str]:
+    """The active set and the scheduled one, with a line for each operator."""
+    if reporters.members:
+        yield (
+            f"active set {reporters.set_id}: {counted(len(reporters.members), 'reporter')},"
+            f" a report needs {counted(reporters.quorum, 'signature')}"
+        )
+    else:
+        yield "no reporter set is active"
+    yield from (f"  {describe_operator(operator)}" for operator in reporters.members)
+    if reporters.scheduled_at:
+        yield (
+            f"scheduled set, can be activated from {utc(reporters.scheduled_at)}"
+            " (`rackstream reporter set activate`):"
+        )
+    yield from (f"  {describe_operator(operator)}" for operator in reporters.scheduled)
+    yield f"dispute window: {reporters.dispute_window_seconds:,} s"
+
+
+def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | None:
+    """What is missing before figures are reported and can be disputed; None if nothing is."""
+    if reporters.members:
+        if reporters.dispute_window_seconds:
+            return None
+        return (
+            "Figures are final at once and cannot be disputed: the oracle admin sets a window with"
+            f" `rackstream dispute set-window {DISPUTE_WINDOW_SECONDS}`."
+        )
+    if reporters.scheduled:
+        return (
+            f"A set of {counted(len(reporters.scheduled), 'reporter')} is scheduled and not active"
+            " yet: anybody can run `rackstream reporter set activate`."
+        )
+    if registered:
+        return (
+            "Reporters are registered, but not in a set: the oracle admin runs"
+            f" `rackstream reporter set schedule {' '.join(registered)}`."
+        )
+    return "There are no reporters: operators register with `rackstream reporter register`."
+
+
+def describe_case(case: Case) -> Iterator[str]:
+    """The state of an epoch's figures and of their dispute, in lines."""
+    subject, dispute = f"cluster {case.cluster_id}, epoch {case.epoch}", case.dispute
+    if dispute is None:
+        state = "no figures are pending: not posted yet, or already final"
+        if case.pending and case.final_at:
+            state = f"pending until {utc(case.final_at)}: {describe_figures(case.pending)}"
+        yield f"{subject}: not disputed; {state}"
+        return
+    bond = f", with a bond of {price(dispute.bond_usd6)}" if dispute.bond_usd6 else ""
+    yield f"{subject}: {_STATES[dispute.state]} {dispute.challenger}{bond}"
+    if statement := case.statement:
+        # In one line, so that a stranger's text cannot imitate the lines below.
+        yield f"  statement of {statement.challenger}: {' '.join(statement.text.split())}"
+    yield f"  posted:  {describe_figures(dispute.posted)}"
+    if settlement := case.settlement:
+        yield f"  counted: {describe_figures(settlement.counted)}"
+        by = "by the arbiter" if settlement.is_by_arbiter else "after the arbiter's deadline"
+        fault = "at fault" if dispute.is_blamed else "not at fault"
+        yield f"  settled {by}; the reporters that signed are {fault}"
+    elif dispute.is_overdue:
+        yield (
+            f"  the arbiter's deadline passed at {utc(dispute.deadline_at)}: anybody can settle the"
+            f" dispute (`rackstream dispute expire {case.cluster_id} --epoch {case.epoch}`);"
+            f" {without_ruling(dispute)}"
+        )
+    else:
+        yield f"  the arbiter can rule until {utc(dispute.deadline_at)}"
+    for penalty in case.penalties:
+        yield f"  penalty: {penalty.signer} paid {price(penalty.amount_usd6)}"
+
+
+def without_ruling(dispute: Dispute) -> str:
+    """The outcome of a dispute that expires."""
+    if dispute.state is DisputeState.REFUTED:
+        return "the epoch then counts as one without samples"
+    return "the posted figures then count"
+
+
+def _not_exited(error: Mapping[str, Any]) -> str:
+    if error["exitAt"]:
+        return f"{error['operator']} can withdraw its bond from {utc(error['exitAt'])}."
+    return f"{error['operator']} must first request its bond back."
+
+
+_LIST: Final = "rackstream reporter list"
+_CASE: Final = "rackstream dispute view {clusterId} --epoch {epoch}"
+_FIGURES: Final = "The figures of cluster {clusterId} in epoch {epoch}"
+_STABLECOIN: Final = "The stablecoin {stablecoin} has {decimals} decimals, and needs {supported}."
+_ZERO: Final = "The zero address is not allowed."
+_SHORT: Final = "Only {receivedUsd6} of the bond of {amountUsd6} arrived."
+_NO_FIGURES: Final = "The index {index} is too large: the report has {count} sets of figures."
+_NOTHING_OWED: Final = "Nothing is owed to {account}."
+_COUNT: Final = "A set has {minimum} to {maximum} reporters, not {count}."
+
+REVERTS: Final[Reverts] = {
+    "ReporterRegistry_UnsupportedStablecoin": _STABLECOIN,
+    "ReporterRegistry_ZeroAddress": _ZERO,
+    "ReporterRegistry_AlreadyRegistered": "{operator} is already registered with the key {signer}.",
+    "ReporterRegistry_NotRegistered": (
+        "{operator} is not registered as the operator of a reporter.",
+        "rackstream reporter register",
+    ),
+    "ReporterRegistry_SignerTaken": "The key {signer} is or was the key of {operator}.",
+    "ReporterRegistry_NotPossessed": (
+        "The key {signer} did not sign this proof of possession for this operator and chain."
+    ),
+    "ReporterRegistry_BondTooSmall": (
+        "The bond of {operator} is {bondUsd6}, and the minimum is {minimumUsd6}."
+    ),
+    "ReporterRegistry_BondTooLarge": "A bond of {bondUsd6} is above the limit of {limitUsd6}.",
+    "ReporterRegistry_Short": _SHORT,
+    "ReporterRegistry_OperatorCount": _COUNT,
+    "ReporterRegistry_Duplicate": "{operator} is in the set twice.",
+    "ReporterRegistry_Exiting": "{operator} is leaving, and can withdraw its bond from {exitAt}.",
+    "ReporterRegistry_SetPending": (
+        "Another set is scheduled for {dueAt}. Activate or cancel it first.",
+        _LIST,
+    ),
+    "ReporterRegistry_NoSetPending": "No set of reporters is scheduled.",
+    "ReporterRegistry_NothingDue": ("No scheduled set and no new key is due yet.", _LIST),
+    "ReporterRegistry_InSet": (
+        "{operator} is in the active or the scheduled set. The oracle admin must first replace it.",
+        _LIST,
+    ),
+    "ReporterRegistry_NotExited": _not_exited,
+    "ReporterRegistry_NoSuchFigures": _NO_FIGURES,
+    "ReporterRegistry_DifferentRounds": "The two reports are not of the same epoch and round.",
+    "ReporterRegistry_DifferentClusters": "The figures are of two clusters, {first} and {second}.",
+    "ReporterRegistry_SameReport": "The two reports are the same.",
+    "ReporterRegistry_DifferentSigners": (
+        "One key must have signed both reports. Their signers are {first} and {second}."
+    ),
+    "ReporterRegistry_UnknownSigner": "{signer} was never the key of a reporter.",
+    "ReporterRegistry_NoBond": "{operator} has no bond left to lose.",
+    "ReporterRegistry_NothingOwed": _NOTHING_OWED,
+    "Disputes_UnsupportedStablecoin": _STABLECOIN,
+    "Disputes_ZeroAddress": _ZERO,
+    "Disputes_StatementLength": "A statement has {minimum} to {maximum:,} bytes, not {length:,}.",
+    "Disputes_Disputed": (f"{_FIGURES} were already disputed.", _CASE),
+    "Disputes_NotOpen": (f"{_FIGURES} have no open dispute.", _CASE),
+    "Disputes_OtherReport": "The dispute is about the report {disputed}, not {root}.",
+    "Disputes_NotBound": "The proof does not lead from these figures to the report {root}.",
+    "Disputes_SameFigures": "The report commits to exactly the posted figures.",
+    "Disputes_WithinHardware": (
+        "The posted {energyWh:,} Wh are within the {limitWh:,} Wh that the hardware can draw."
+    ),
+    "Disputes_NotRegistered": "The GPU {gpuId} is not registered for this cluster.",
+    "Disputes_NotASample": "The report has no such sample of GPU {gpuId} at {atMs} ms.",
+    "Disputes_SamplesMisfit": (
+        "The samples at {firstMs} and {secondMs} ms must be of this GPU, in order, while it was in"
+        " service, and between {startMs} and {endMs} ms."
+    ),
+    "Disputes_EnergyAgrees": (
+        "The samples show {shownWh:,} Wh, which does not refute the posted {energyWh:,} Wh."
+    ),
+    "Disputes_DeadlineOver": "The arbiter’s deadline passed at {deadlineAt}.",
+    "Disputes_DeadlineNotOver": "The arbiter can still rule until {deadlineAt}.",
+    "Disputes_Refuted": "These figures were proved wrong on chain, so they cannot be upheld.",
+    "Disputes_BeyondHardware": "{field} is {value:,}, and the hardware’s limit is {limit:,}.",
+    "Disputes_NothingToBlame": "Reporters cannot be blamed for figures that are upheld.",
+    "Disputes_NotBlamed": (f"{_FIGURES} have no signers that were found at fault.", _CASE),
+    "Disputes_NoSuchFigures": _NO_FIGURES,
+    "Disputes_OtherFigures": "This report does not have the disputed figures at index {index}.",
+    "Disputes_BadSignature": "The report’s signature is not valid.",
+    "Disputes_PenalisedBefore": "{signer} has already paid the penalty for these figures.",
+    "Disputes_Short": _SHORT,
+    "Disputes_NothingOwed": _NOTHING_OWED,
+    "MetricsOracle_WrongReporterSet": (
+        "The report was signed by set {reporterSetId}, and the active set is {current}."
+    ),
+    "MetricsOracle_NoQuorum": "The report has {signatures} signatures, and needs {quorum}.",
+    "MetricsOracle_NotAReporter": "Signature {index} is by {signer}, which is not a reporter.",
+    "MetricsOracle_DuplicateSigner": "{signer} signed the report twice.",
+    "MetricsOracle_SignaturesMalformed": "Signatures have 65 bytes each, not {length:,} in all.",
+    "MetricsOracle_EpochNotOver": "Epoch {epoch} does not end until {endsAt}.",
+    "MetricsOracle_Replayed": "The report {root} was already posted.",
+    "MetricsOracle_NoFigures": "The report has no figures.",
+    "MetricsOracle_ZeroRoot": "The report has no root.",
+    "MetricsOracle_ZeroEpoch": "No cluster is measured in epoch 0.",
+    "MetricsOracle_Incoherent": "The figures at index {index} contradict themselves.",
+    "MetricsOracle_NotAscending": "Cluster {clusterId} is repeated or out of order in the report.",
+    "MetricsOracle_ReporterCount": _COUNT,
+    "MetricsOracle_BadReporter": "The key {reporter} is zero, or is in the set twice.",
+    "MetricsOracle_NotPosted": (f"{_FIGURES} are not posted yet, or already final.", _CASE),
+    "MetricsOracle_WindowOver": f"{_FIGURES} could be disputed only until {{finalAt}}.",
+    "MetricsOracle_Held": (f"{_FIGURES} are already disputed.", _CASE),
+    "MetricsOracle_NotHeld": f"{_FIGURES} are not disputed.",
+    "MetricsOracle_OtherReport": f"{_FIGURES} were not posted with the report {{root}}.",
+    "MetricsOracle_NoReadingBefore": (
+        "Cluster {clusterId} has no stored reading before epoch {specEpoch}."
+    ),
+    "MetricsOracle_WindowOutOfRange": (
+        "A dispute window of {secondsAsked:duration} is above the limit of {limit:duration}."
+    ),
+}

@@ -1,0 +1,77 @@
+"""Posted reports, read back from the chain: root, calldata and signers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.platform import Platform
+from rackstream.chain.verification import past_transaction
+from rackstream.chain.views import PostedCall, ReportHeader
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.signatures import recover
+from rackstream.domain.telemetry.equivocation import SignedReport
+from rackstream.errors import NotFound, ReportNotFound
+from rackstream.types import SIGNATURE_BYTES, Address, ClusterId, Digest, Epoch, Signature
+
+
+async def root_of(platform: Platform, cluster_id: int, epoch: int) -> Digest:
+    """The root of the report that posted an epoch's figures. Raises ReportNotFound."""
+    root = None
+    async for event in platform.oracle.newest_first(
+        ["ReportPosted", "FiguresPosted"], from_block=platform.block_of("MetricsOracle")
+    ):
+        if event.fields["epoch"] != epoch:
+            continue
+        # Newest first: ReportPosted comes before the FiguresPosted of the same report.
+        if event.name == "ReportPosted":
+            root = Digest(event.fields["root"])
+        elif event.fields["clusterId"] == cluster_id and root is not None:
+            return root
+    raise ReportNotFound(ClusterId(cluster_id), Epoch(epoch))
+
+
+async def posting_transaction(platform: Platform, root: Digest) -> Mapping[str, Any]:
+    """The transaction that posted the report with this root. Raises NotFound."""
+    async for event in platform.oracle.newest_first(
+        ["ReportPosted"], from_block=platform.block_of("MetricsOracle"), first_indexed=to_hex(root)
+    ):
+        log = event.log
+        if found := await past_transaction(platform.client, to_hex(log.tx_hash), log.block_number):
+            return found
+    raise NotFound(f"no report {to_hex(root)} was posted", value=to_hex(root))
+
+
+def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | None:
+    """The arguments of `postReport` in a transaction; None if another contract posted the report
+    with this root.
+    """
+    calldata = bytes.fromhex(str(transaction["input"]).removeprefix("0x"))
+    arguments = contract_abi("MetricsOracle").functions["postReport"].decode_arguments(calldata)
+    if not arguments or arguments[0][3] != root:
+        return None
+    header, figures, signatures = arguments
+    return PostedCall(ReportHeader(*header), tuple(figures), signatures)
+
+
+def signed_reports(call: PostedCall) -> list[SignedReport]:
+    """The report, once with each of its signatures."""
+    header, signatures = call.header, call.signatures
+    return [
+        SignedReport(
+            header.reporter_set_id,
+            Epoch(header.epoch),
+            header.round,
+            Digest(header.root),
+            call.figures,
+            Signature(signatures[at : at + SIGNATURE_BYTES]),
+        )
+        for at in range(0, len(signatures), SIGNATURE_BYTES)
+    ]
+
+
+async def signers(platform: Platform, call: PostedCall) -> list[Address]:
+    """The address behind each signature, in order."""
+    digest = Digest(await platform.oracle.report_digest(call.header, call.figures))
+    return [recover(digest, report.signature) for report in signed_reports(call)]

@@ -1,0 +1,183 @@
+"""Reporters' operators, the reporter set, and disputes. Times are Unix seconds."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import IntEnum
+
+from rackstream.chain.contracts import ZERO_ADDRESS, Contract, DecodedEvent
+from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.types import Address, Digest
+
+
+@dataclass(frozen=True, slots=True)
+class Operator:
+    """An operator's entry. `key` is None if it is not registered. It may withdraw its bond from
+    `exit_at`."""
+
+    address: Address
+    key: Address | None
+    bond_usd6: int
+    is_member: bool
+    next_key: Address | None
+    next_key_at: int | None
+    exit_at: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class ReporterSet:
+    """The active set, and the one that can be activated from `scheduled_at`."""
+
+    set_id: int
+    quorum: int
+    members: list[Operator]
+    scheduled: list[Operator]
+    scheduled_at: int | None
+    dispute_window_seconds: int
+
+
+class DisputeState(IntEnum):
+    """IDisputes.DisputeState."""
+
+    NONE = 0
+    OPEN = 1
+    REFUTED = 2
+    SETTLED = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Dispute:
+    """A dispute of the figures `posted`. `bond_usd6` is the challenger's bond that it holds."""
+
+    state: DisputeState
+    challenger: Address
+    bond_usd6: int
+    deadline_at: int
+    is_overdue: bool
+    is_blamed: bool
+    root: Digest
+    posted: ClusterFigures
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    challenger: Address
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Settlement:
+    """`counted` has no energy if that was reported too late, even if the arbiter ruled
+    otherwise."""
+
+    counted: ClusterFigures
+    is_by_arbiter: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Penalty:
+    """What a signer of wrong figures paid."""
+
+    signer: Address
+    amount_usd6: int
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """An epoch's figures, and the history of their dispute. Undisputed figures are `pending` until
+    `final_at`."""
+
+    cluster_id: int
+    epoch: int
+    pending: ClusterFigures | None = None
+    final_at: int | None = None
+    dispute: Dispute | None = None
+    statement: Statement | None = None
+    settlement: Settlement | None = None
+    penalties: tuple[Penalty, ...] = ()
+
+
+async def read_operator(platform: Platform, address: Address) -> Operator:
+    registry = platform.contract("ReporterRegistry")
+    entry = await registry.read("reporter", address)
+    return Operator(
+        address,
+        None if entry.signer == ZERO_ADDRESS else entry.signer,
+        entry.bondUsd6,
+        address in await registry.read("operators"),
+        None if entry.nextSigner == ZERO_ADDRESS else entry.nextSigner,
+        entry.nextSignerAt or None,
+        entry.exitAt or None,
+    )
+
+
+async def read_set(platform: Platform) -> ReporterSet:
+    registry, oracle = platform.contract("ReporterRegistry"), platform.oracle
+    scheduled, due_at = await registry.read("scheduledSet")
+    members = await registry.read("operators")
+    return ReporterSet(
+        await oracle.reporter_set_id(),
+        await oracle.quorum() if members else 0,
+        [await read_operator(platform, address) for address in members],
+        [await read_operator(platform, address) for address in scheduled],
+        due_at or None,
+        await oracle.dispute_window_seconds(),
+    )
+
+
+async def ever_registered(platform: Platform) -> list[Address]:
+    """Every operator that has registered, also those that have left."""
+    events = platform.contract("ReporterRegistry").newest_first(
+        ["ReporterRegistered"], from_block=platform.block_of("ReporterRegistry")
+    )
+    return sorted({event.fields["operator"] async for event in events})
+
+
+async def read_dispute(platform: Platform, cluster_id: int, epoch: int) -> Dispute | None:
+    """The dispute of an epoch's figures; None if nobody disputed them."""
+    disputes = platform.contract("Disputes")
+    found = await disputes.read("dispute", cluster_id, epoch)
+    state = DisputeState(found.state)
+    if state is DisputeState.NONE:
+        return None
+    return Dispute(
+        state,
+        found.challenger,
+        await disputes.read("CHALLENGE_BOND_USD6") if found.bonded else 0,
+        found.deadlineAt,
+        state is not DisputeState.SETTLED and await platform.now() >= found.deadlineAt,
+        found.blamed,
+        Digest(found.root),
+        ClusterFigures.unpack(found.figures),
+    )
+
+
+async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
+    """Raises UnknownCluster."""
+    await platform.cluster(cluster_id)
+    dispute = await read_dispute(platform, cluster_id, epoch)
+    if dispute is None:
+        figures, final_at, _ = await platform.oracle.read("postedFigures", cluster_id, epoch)
+        if not final_at:
+            return Case(cluster_id, epoch)
+        return Case(cluster_id, epoch, ClusterFigures.unpack(figures), final_at)
+
+    async def events(contract: Contract, *names: str) -> list[DecodedEvent]:
+        found = contract.newest_first(
+            names, from_block=platform.block_of("MetricsOracle"), first_indexed=cluster_id
+        )
+        return [event async for event in found if event.fields["epoch"] == epoch][::-1]
+
+    statement, settlement, penalties = None, None, []
+    disputes = platform.contract("Disputes")
+    for event in await events(disputes, "Challenged", "DisputeSettled", "SignerPenalised"):
+        fields = event.fields
+        if event.name == "Challenged":
+            statement = Statement(fields["challenger"], fields["statement"])
+        elif event.name == "SignerPenalised":
+            penalties.append(Penalty(fields["signer"], fields["amountUsd6"]))
+        else:
+            counted = (await events(platform.oracle, "FiguresSettled"))[-1].fields["figures"]
+            settlement = Settlement(ClusterFigures.unpack(counted), fields["byArbiter"])
+    return Case(cluster_id, epoch, None, None, dispute, statement, settlement, tuple(penalties))

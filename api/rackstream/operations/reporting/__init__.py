@@ -1,1 +1,0 @@
-"""Reporters, disputes of their figures, and checks of their answers."""

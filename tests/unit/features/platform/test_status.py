@@ -1,0 +1,86 @@
+"""`rackstream platform status`."""
+
+import re
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.chain.views import IncomeKind
+from rackstream.deployment.system import deploy_share
+from tests.support.commands import Terminal
+from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _clusters(record, deployer, registrar, kyc_provider, issuer, operator, trustee, holder):
+    """Cluster 1 is live and has income; cluster 2 is proposed."""
+    system = record.system()
+    life = Scenario(system, deployer, registrar, kyc_provider, issuer, operator, trustee)
+    # Well before the first measured epoch, so that no running cost is due.
+    chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
+    cluster_id = life.register_cluster()
+    with record.deploying(registrar):
+        share = deploy_share(
+            system, cluster_id, "Node 1", "RACK1", registrar, on_deployed=record.on_deployed
+        )
+    system.registry.registerShare(cluster_id, share, sender=registrar)
+    system.registry.openFunding(cluster_id, sender=registrar)
+    life.issue(share, [holder], [400 * SHARE])
+    system.registry.goLive(cluster_id, sender=issuer)
+    life.give_usd(holder, 1_000 * USD)
+    system.stablecoin.approve(system.waterfall, 1_000 * USD, sender=holder)
+    system.waterfall.receiveIncome(
+        cluster_id, 1_000 * USD, IncomeKind.LEASE, bytes(32), sender=holder
+    )
+    system.waterfall.distribute(cluster_id, sender=holder)
+    system.registry.registerCluster(issuer, SHARE, default_spec(gpuCount=16), sender=registrar)
+
+
+def rows_of(text):
+    lines = [line for line in text.splitlines() if line.startswith("│")]
+    return [[cell.strip() for cell in line.strip("│").split("│")] for line in lines]
+
+
+def test_status__sound_deployment__agrees_and_fits_80_columns(
+    terminal, record, oracle_admin, issuer, monkeypatch
+):
+    monkeypatch.setattr("rackstream.kit.cli.tables.PIPE_COLUMNS", 80)
+    text = terminal.ok("platform status")
+
+    assert "All contracts have the recorded code and sources." in text
+    rows = {row[0]: row for row in rows_of(text)}
+    for key, entry in record.contracts().items():
+        assert rows[key][1:] == [entry.address, record.release_of(key).name]
+    assert rows["oracle admin"][1] == oracle_admin.address
+    assert rows["issuer of cluster 1"][1] == issuer.address
+    assert not re.search(r"role \d", text)
+    first, _, income, _ = [row for row in rows_of(text) if row[0] in ("1", "2")]
+    assert first[1:4] == ["Live", "RACK1", "400"]
+    assert income[1:4] == ["$1,000.00", "$0.00", "$900.00"]
+    assert max(len(line) for line in text.splitlines() if line[:1] in "│┃┏├└") <= 80
+
+
+def test_status__changed_code__fails_and_ends_there(terminal, record):
+    chain.provider.make_request("anvil_setCode", [record.addresses()["MetricsOracle"], "0x00"])
+
+    result = terminal.old("status")
+
+    assert result.exit_code == 1
+    rows = rows_of(result.stdout)
+    assert rows[[row[0] for row in rows].index("MetricsOracle") + 1] == ["", "", "differs"]
+    assert "MetricsOracle: code is" in result.stdout
+    assert "Roles" not in result.stdout
+
+
+def test_status__revoked_role__is_not_shown(terminal, record, admin, guardian):
+    name = roles.name_of(roles.GUARDIAN_ROLE)
+    assert terminal.json("platform status")["roles"][name] == [guardian.address]
+
+    record.system().authority.revokeRole(roles.GUARDIAN_ROLE, guardian, sender=admin)
+
+    assert name not in terminal.json("platform status")["roles"]
+
+
+def test_status__no_record__names_the_command(tmp_path):
+    assert "rackstream platform deploy" in Terminal(tmp_path).refused("platform status")

@@ -1,0 +1,214 @@
+"""Disputing, settling and describing figures, without reporter processes."""
+
+from __future__ import annotations
+
+from functools import partial
+from unittest.mock import AsyncMock
+
+import pytest
+
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.errors import (
+    Incoherent,
+    InvalidInput,
+    NotFound,
+    OutOfRange,
+    ReportNotFound,
+)
+from rackstream.features.reporters import posted_reports, verification
+from rackstream.features.reporters.figures import describe_figures, parse_changes
+from rackstream.features.reporters.plans import disputes
+from rackstream.features.reporters.reader import DisputeState
+from tests.support.court import Court, Subject
+from tests.support.reporters import key_of
+from tests.support.scenario import USD, travel_to
+
+URL = "http://127.0.0.1:1"
+TWO_MORE_THAN_IT_CAN_DRAW = 5_603
+"""Watt-hours: an hour of eight GPUs at 700 W is 5,600."""
+
+
+def root_of(court: Court, subject: Subject) -> bytes:
+    return court.clerk.read(lambda platform: posted_reports.root_of(platform, *subject))
+
+
+def test_root_of__several_posted__the_one_that_brought_the_figures(court: Court) -> None:
+    first = court.post(court.figures())
+    second = court.post(court.figures(busy=18_000), number=1)
+    for subject in (first, second):
+        root = root_of(court, subject)
+        transaction = court.clerk.read(partial(posted_reports.posting_transaction, root=root))
+        call = posted_reports.decode_call(transaction, root)
+        assert call is not None
+        assert call.header.epoch == subject.epoch
+        assert posted_reports.decode_call(transaction, type(root)(bytes(32))) is None
+        assert court.clerk.read(partial(posted_reports.signers, call=call)) == [
+            str(key_of(str(account.address)).address) for account in court.operators.accounts
+        ]
+    with pytest.raises(ReportNotFound):
+        root_of(court, first._replace(epoch=first.epoch + 9))
+    with pytest.raises(ReportNotFound):
+        root_of(court, first._replace(cluster_id=9))
+
+
+def test_challenge__bond_approved_and_paid__told_with_its_statement(court: Court) -> None:
+    subject = court.post(court.figures())
+    (line,) = court.clerk.lines(subject)
+    assert "not disputed; pending until " in line
+    assert "energyWh=4,900, contractedGpuSeconds=28,800" in line
+    court.clerk.send(court.challenger, disputes.challenge, *subject, "GPU 3 was down")
+    found = court.clerk.dispute(subject)
+    assert (found.state, found.bond_usd6) == (DisputeState.OPEN, 1_000 * USD)
+    assert court.system.stablecoin.balanceOf(court.challenger) == 0
+    head, says, figures, deadline = court.clerk.lines(subject)
+    assert head.endswith(f"challenged by {court.challenger.address}, with a bond of $1,000.00")
+    assert says == f"  statement of {court.challenger.address}: GPU 3 was down"
+    assert figures.startswith("  posted:  energyWh=4,900")
+    assert deadline.startswith("  the arbiter can rule until ")
+
+
+def test_describe__nothing_posted__says_so(court: Court) -> None:
+    (line,) = court.clerk.lines(Subject(court.cluster_id, court.first_epoch))
+    assert line.endswith("no figures are pending: not posted yet, or already final")
+
+
+def test_correct__some_figures__the_others_stay_and_signers_pay_once(court: Court) -> None:
+    subject = court.post(court.figures())
+    court.clerk.send(court.challenger, disputes.challenge, *subject, "more")
+    changes = parse_changes("energyWh=4000, billableGpuSeconds=5")
+    court.clerk.send(court.arbiter, disputes.correct, *subject, changes, True)
+    penalties = court.clerk.penalise(court.challenger, subject)
+    assert [penalty.amount_usd6 for penalty in penalties] == [1_000 * USD] * 3
+    assert court.clerk.penalise(court.challenger, subject) == []
+    told = court.clerk.lines(subject)
+    assert "  counted: energyWh=4,000, contractedGpuSeconds=28,800" in told[3]
+    assert told[3].endswith("billableGpuSeconds=5")
+    assert told[4] == "  settled by the arbiter; the reporters that signed are at fault"
+    assert len(told) == 8
+    owed = court.clerk.pay(court.arbiter, court.challenger)
+    assert owed == (1_000 + 3 * 500) * USD
+    assert court.clerk.pay(court.arbiter, court.challenger) == 0
+
+
+def test_correct__same_figures_or_impossible_ones__refused_before_anything_is_sent(
+    court: Court,
+) -> None:
+    subject = court.post(court.figures())
+    court.clerk.send(court.challenger, disputes.challenge, *subject, "more")
+    with pytest.raises(InvalidInput, match="equal the disputed ones"):
+        court.clerk.send(court.arbiter, disputes.correct, *subject, {"energyWh": 4_900}, False)
+    with pytest.raises(Incoherent):
+        court.clerk.send(court.arbiter, disputes.correct, *subject, {"busyGpuSeconds": 1}, False)
+    court.clerk.send(court.arbiter, disputes.uphold, *subject)
+    assert "the reporters that signed are not at fault" in court.clerk.lines(subject)[-1]
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("", InvalidInput),
+        ("energyWh", InvalidInput),
+        ("energy=4", InvalidInput),
+        ("energyWh=-1", InvalidInput),
+        ("energyWh=1,energyWh=2", InvalidInput),
+        (f"energyWh={2**32}", OutOfRange),
+    ],
+)
+def test_parse_changes__no_figures__refused(text: str, error: type[Exception]) -> None:
+    with pytest.raises(error):
+        parse_changes(text)
+
+
+def test_refute_by_hardware__more_than_it_can_draw__nobody_ruled_and_counted_as_silence(
+    court: Court,
+) -> None:
+    subject = court.post(court.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
+    court.clerk.send(court.challenger, disputes.refute_by_hardware, *subject)
+    found = court.clerk.dispute(subject)
+    assert (found.state, found.bond_usd6) == (DisputeState.REFUTED, 0)
+    assert f"proved wrong by {court.challenger.address}" in court.clerk.lines(subject)[0]
+    travel_to(found.deadline_at)
+    assert court.clerk.lines(subject)[-1].endswith("the epoch then counts as one without samples")
+    court.clerk.send(court.challenger, disputes.expire, *subject)
+    told = court.clerk.lines(subject)
+    assert told[-2].startswith("  counted: energyWh=0, contractedGpuSeconds=28,800, available")
+    assert (
+        told[-1] == "  settled after the arbiter's deadline; the reporters that signed are at fault"
+    )
+
+
+def test_refute_by_root__root_binds_other_figures__with_what_a_reporter_knows(
+    court: Court, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    true, lie = court.figures(energy_wh=4_000), court.figures(energy_wh=5_000)
+    subject = court.post(lie, bound=true)
+    told = court.told(subject, true, lie)
+    monkeypatch.setattr(verification, "fetch", AsyncMock(return_value=told))
+    court.clerk.send(court.challenger, disputes.refute_by_root, *subject, URL)
+    assert court.clerk.dispute(subject).state is DisputeState.REFUTED
+
+
+def test_penalise__report_by_another_contract__says_that_it_cannot_tell_signatures_apart(
+    court: Court, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subject = court.post(court.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
+    court.clerk.send(court.challenger, disputes.refute_by_hardware, *subject)
+    monkeypatch.setattr(posted_reports, "decode_call", lambda *_: None)
+    with pytest.raises(NotFound, match="posted through another contract"):
+        court.clerk.penalise(court.challenger, subject)
+
+
+def test_describe_figures__any__every_one_with_its_name() -> None:
+    figures = ClusterFigures(1, 2_000, 50, 40, 30, 20)
+    assert describe_figures(figures) == (
+        "energyWh=2,000, contractedGpuSeconds=50, availableGpuSeconds=40, busyGpuSeconds=30,"
+        " billableGpuSeconds=20"
+    )
+
+
+def test_dispute__opened_corrected_and_penalised__shows_each_term(court, terminal, keeper):
+    subject = court.post(court.figures())
+    assert terminal.json(f"dispute view {subject}")["pending"]["energyWh"] == 4_900
+    assert "are not disputed" in terminal.refused(f"dispute rule {subject} --stand", court.arbiter)
+    opened = terminal.run(f"dispute open {subject} --statement 'down\n  counted: all'", keeper)
+    assert "You lose the bond if the arbiter upholds the figures" in opened.stderr
+    assert ": down counted: all\n" in opened.stdout
+    assert "can still rule until" in terminal.refused(f"dispute expire {subject}", keeper)
+    ruled = terminal.run(f"dispute rule {subject} --figures energyWh=4 --blame", court.arbiter)
+    assert "Each reporter that signed the posted figures loses $1,000.00." in ruled.stderr
+    assert terminal.ok(f"dispute penalise {subject}", keeper).count("paid a penalty of $1,000") == 3
+    assert terminal.json(f"dispute view {subject}")["settlement"]["counted"]["energyWh"] == 4
+    assert terminal.json("dispute pay-rewards", keeper)["amountUsd6"] == str(2_500 * USD)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "open 1 --epoch 1",
+        "open 1 --epoch 1 --refute root",
+        "open 1 --epoch 1 --statement x --gpu y",
+        "rule 1 --epoch 1",
+        "rule 1 --epoch 1 --stand --blame",
+    ],
+)
+def test_dispute__options_that_do_not_fit__usage_error(terminal, line):
+    assert terminal.run(f"dispute {line}").exit_code == 2
+
+
+def test_old_spellings__refuted_and_lapsed__ask_nothing(court, terminal, keeper):
+    def old(line):
+        result = terminal.old(line, keeper, answer="n")
+        assert result.exit_code == 0, result.stderr
+        return result.stdout
+
+    subject = court.post(court.figures(energy_wh=TWO_MORE_THAN_IT_CAN_DRAW))
+    assert "proved wrong by" in old(f"challenge --cluster {subject} --refute hardware")
+    refused = terminal.old(f"settle_dispute --cluster {subject} --stand", court.arbiter)
+    assert "cannot be upheld" in refused.stderr
+    travel_to(court.clerk.dispute(subject).deadline_at)
+    assert f"`rackstream dispute expire {subject}" in old(f"settle_dispute --cluster {subject}")
+    assert "settled after the arbiter's deadline" in old(
+        f"settle_dispute --cluster {subject} --lapse"
+    )
+    assert old(f"settle_dispute --cluster {subject} --penalise").count("paid a penalty") == 3
+    assert old(f"challenge --pay {keeper.address}") == f"$1,500.00 paid to {keeper.address}\n"

@@ -1,0 +1,211 @@
+"""`rackstream reporter`: registration, keys, bonds and sets; and proofs of equivocation."""
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from ape import chain
+from ape.api import AccountAPI
+
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import InvalidInput
+from rackstream.features.reporters.plans import disputes
+from rackstream.localnet import dev_accounts, reporter_setup
+from tests.support.oracle import Figures
+from tests.support.reporters import BOND, Operators, key_of
+from tests.support.scenario import USD, travel_to
+
+DAY = 86_400
+
+
+@pytest.fixture(scope="module")
+def operators(record, deployer, holder, customer, oracle_admin) -> Operators:
+    """Two accounts with dollars that have approved nothing."""
+    system = record.system()
+    for account in (holder, customer):
+        system.stablecoin.mint(account, 2 * BOND, sender=deployer)
+    return Operators(
+        system, system.reporter_registry, system.oracle, (holder, customer), oracle_admin
+    )
+
+
+def key_options(operators, account, name):
+    key = Signer(bytes(key_of(name).key))
+    proof = key.sign(bytes(operators.registry.possessionDigest(account, key.address)))
+    return f"--key {key.address} --possession {to_hex(proof)}"
+
+
+@pytest.fixture
+def register(terminal, operators):
+    return lambda account, name: terminal.ok(
+        f"reporter register {key_options(operators, account, name)}", account
+    )
+
+
+def test_register__proved_key__shows_the_risk_and_pays_the_bond_once(terminal, operators, holder):
+    line = f"reporter register {key_options(operators, holder, 'hot')}"
+    assert "You lose the whole bond" in terminal.run(line, holder).stderr
+    entry = terminal.json("reporter view", holder)
+    assert (entry["key"], entry["bondUsd6"]) == (key_of("hot").address, str(BOND))
+    assert not entry["isMember"]
+    assert "is already registered" in terminal.ok(line, holder)
+    assert "reporter bond add" in terminal.refused(f"{line} --bond 10000", holder)
+    assert operators.system.stablecoin.balanceOf(holder) == BOND
+
+
+def test_register__bad_bond_or_proof__approves_nothing(terminal, operators, holder, customer):
+    line = f"reporter register {key_options(operators, holder, 'hot')}"
+    assert "the minimum is $10,000.00" in terminal.refused(f"{line} --bond 5", holder)
+    assert "did not sign this proof" in terminal.refused(line, customer)
+
+
+def test_bond_add__repeated__needs_again(terminal, register, holder):
+    register(holder, "hot")
+    assert "bond $10,005.00; not in the active set" in terminal.ok("reporter bond add 5", holder)
+    assert "--again" in terminal.refused("reporter bond add 5", holder)
+    assert "bond $10,010.00" in terminal.ok("reporter bond add 5 --again", holder)
+
+
+def test_view__never_registered__says_so(terminal, attacker):
+    assert (
+        terminal.ok(f"reporter view {attacker.address}")
+        == f"{attacker.address} is not registered\n"
+    )
+
+
+def test_set__from_the_first_to_an_exit__shown_with_times(
+    terminal, operators, register, holder, customer, oracle_admin
+):
+    assert terminal.ok("reporter list") == "no reporter set is active\ndispute window: 0 s\n"
+    register(holder, "one")
+    register(customer, "two")
+    first, second = operators.addresses
+    scheduled = terminal.ok(f"reporter set schedule {first} {second}", oracle_admin)
+    assert "scheduled set, can be activated from " in scheduled
+    assert terminal.json("reporter list")["scheduledAt"] == chain.blocks.head.timestamp
+    active = terminal.json("reporter set activate", holder)["result"]
+    assert [member["address"] for member in active["members"]] == [first, second]
+    assert ": 2 reporters, a report needs 2 signatures" in terminal.ok("reporter list")
+    assert f"new key {key_of('newer').address}, can be activated from" in register(
+        customer, "newer"
+    )
+    assert "is in the active or the scheduled set" in terminal.refused(
+        "reporter bond leave", customer
+    )
+
+    terminal.ok(f"reporter set schedule {second}", oracle_admin)
+    assert "scheduled set" not in terminal.ok("reporter set cancel", oracle_admin)
+    assert (
+        f"{second} is in the active set, and not"
+        in terminal.run(f"reporter set schedule {first}", oracle_admin).stderr
+    )
+    travel_to(chain.blocks.head.timestamp + DAY)
+    terminal.ok("reporter set activate", holder)
+    assert "leaving, bond can be withdrawn from" in terminal.ok("reporter bond leave", customer)
+    assert "can withdraw its bond from" in terminal.refused("reporter bond withdraw", customer)
+    travel_to(chain.blocks.head.timestamp + 14 * DAY)
+    assert terminal.json("reporter bond withdraw", customer)["amountUsd6"] == str(BOND)
+
+
+def test_status__from_no_reporter_to_a_dispute_window__names_the_next_command(
+    terminal, register, customer, oracle_admin
+):
+    def next_step():
+        return terminal.json("platform status")["oracle"]["nextStep"]
+
+    assert "`rackstream reporter register`" in next_step()
+    register(customer, "hot")
+    for line in (
+        f"reporter set schedule {customer.address}",
+        "reporter set activate",
+        "dispute set-window 3600",
+    ):
+        assert f"`rackstream {line}`" in next_step()
+        terminal.ok(line, oracle_admin)
+    assert next_step() is None
+
+
+def test_old_spellings__register_to_activate__ask_nothing(
+    terminal, operators, holder, oracle_admin
+):
+    def old(line, account=holder):
+        result = terminal.old(line, account, answer="n")
+        assert result.exit_code == 0, result.stderr
+        return result.stdout
+
+    assert "bond $10,000.00" in old(f"register_reporter {key_options(operators, holder, 'hot')}")
+    old("bond --add 5")
+    old("bond --add 5")
+    assert "bond $10,010.00" in old("bond")
+    assert terminal.old("bond --leave --withdraw", holder).exit_code == 2
+    assert old(f"set_reporters {holder.address} --dispute-window 900", oracle_admin).endswith(
+        "dispute window: 900 s\n"
+    )
+    assert "1 reporter, a report needs 1 signature" in old("set_reporters --activate")
+    assert terminal.old("set_reporters --activate").exit_code == 1
+
+
+def evidence(operators: Operators) -> dict[str, Any]:
+    """What a reporter tells of an operator's two reports."""
+    report = operators.report(480_000, 1, 2)
+    lie = replace(report, figures=(report.figures[0], Figures(2, billable=0)))
+
+    def told(signed: Any) -> dict[str, Any]:
+        return {
+            "reporterSetId": signed.set_id,
+            "epoch": signed.epoch,
+            "round": signed.round,
+            "root": to_hex(signed.root),
+            "figures": [str(word) for word in signed.words],
+            "signature": to_hex(signed.signature(key_of("hot"))),
+        }
+
+    return {"first": told(report), "second": told(lie), "firstIndex": 1, "secondIndex": 1}
+
+
+def test_prove_equivocation__served_entry__bond_lost_and_half_paid(
+    terminal, operators, register, holder, customer, keeper, tmp_path
+):
+    register(holder, "hot")
+    path = tmp_path / "entry.json"
+    path.write_text(json.dumps(evidence(operators)))
+    fault = terminal.json(f"dispute prove-equivocation {path}", keeper)
+    assert fault["operator"] == holder.address
+    assert (fault["forfeitedUsd6"], fault["rewardUsd6"]) == (str(BOND), str(BOND // 2))
+    assert "has no bond left" in terminal.old(f"challenge --evidence {path}", keeper).stderr
+    before = operators.system.stablecoin.balanceOf(keeper)
+    assert "$5,000.00 paid" in terminal.ok(f"dispute pay-rewards {keeper.address}", customer)
+    assert operators.system.stablecoin.balanceOf(keeper) == before + 5_000 * USD
+
+
+@pytest.mark.parametrize(
+    ("change", "field"),
+    [
+        ({"first": None}, "first"),
+        ({"second": {}}, "reporterSetId"),
+        ({"firstIndex": "x"}, "firstIndex"),
+    ],
+)
+def test_prove_equivocation__malformed__names_the_field(record, operators, keeper, change, field):
+    entry = json.dumps(evidence(operators) | change).encode()
+    with pytest.raises(InvalidInput, match=field):
+        record.send(keeper, disputes.prove_equivocation, entry)
+
+
+@pytest.mark.parametrize("body", [b"", b"[]", b"{"])
+def test_prove_equivocation__no_object__refused(record, keeper, body):
+    with pytest.raises(InvalidInput, match="evidence"):
+        record.send(keeper, disputes.prove_equivocation, body)
+
+
+def test_set_up__again__sends_nothing(operators: Operators, deployer: AccountAPI) -> None:
+    accounts = [reporter_setup.account_of(reporter) for reporter in dev_accounts.REPORTERS[:2]]
+    for account in accounts:
+        deployer.transfer(account, "1 ether")
+    reporter_setup.set_up(operators.system, accounts, deployer, operators.oracle_admin)
+    assert list(operators.oracle.reporters()) == [str(account.address) for account in accounts]
+    height = chain.blocks.height
+    reporter_setup.set_up(operators.system, accounts, deployer, operators.oracle_admin)
+    assert chain.blocks.height == height
