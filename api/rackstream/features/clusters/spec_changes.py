@@ -20,8 +20,8 @@ from rackstream.errors import (
     NotFound,
 )
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS, TEXT_FIELDS, parse_spec_field
-from rackstream.formatting import utc
-from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Epoch
+from rackstream.formatting import duration, percent, price, utc
+from rackstream.types import BPS, EPOCH_SECONDS, UINT32_MAX, Epoch
 
 Spec = Mapping[str, bytes | int]
 
@@ -56,11 +56,17 @@ class Change:
 
 
 def shown(field: str, spec: Spec) -> str:
-    """A field's value as people read it."""
+    """A field's value as in a cluster's file, and in people's units."""
     value = spec[field]
-    if isinstance(value, int):
-        return f"{value:,}"
-    return text_of(value) if field in TEXT_FIELDS else to_hex(value)
+    if isinstance(value, bytes):
+        return text_of(value) if field in TEXT_FIELDS else to_hex(value)
+    if "Usd6" in field:
+        return f"{value:,} ({price(value)})"
+    if field.endswith("Bps"):
+        return f"{value:,} ({percent(value, BPS)})"
+    if field.endswith("Seconds"):
+        return f"{value:,} ({duration(value)})"
+    return f"{value:,}"
 
 
 def parse_changes(changes: Sequence[str]) -> Spec:

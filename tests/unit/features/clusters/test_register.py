@@ -4,9 +4,11 @@ import json
 import shutil
 from dataclasses import replace
 
+import click
 import pytest
 from ape import chain
 
+from rackstream.chain import recording
 from rackstream.chain.views import ClusterStatus
 from rackstream.deployment.record import Record
 from rackstream.domain.signing.codec import to_address
@@ -79,7 +81,7 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
     result = terminal.run(line, registrar)
 
     assert "up to 1,000 shares named “Rackstream Node 1” (RACK1)" in result.stderr
-    assert "tariffUsd6PerKwh: 92,900" in result.stderr
+    assert "pricePaidUsd6: 300,000,000,000 ($300,000.00)" in result.stderr
     assert (result.stderr.count("Sign?"), result.stderr.count("Transaction 0x")) == (1, 4)
     assert_open_for_funding(terminal)
     again = terminal.json(line, registrar)
@@ -128,6 +130,20 @@ def test_register__interrupted_after_the_first_step__continues(
     other = cluster_file.read(path, ["gpuCount=9"])
     assert record.read(lambda on: find_registered(on, other, registrar.address)) is None
     assert record.read(lambda on: find_registered(on, file, other_issuer.address)) is None
+
+
+def test_register__interrupted_before_the_share_is_recorded__deploys_no_second_one(
+    terminal, line, registrar, monkeypatch
+):
+    async def interrupt(*_):
+        raise click.Abort
+
+    with monkeypatch.context() as patch:
+        patch.setattr(recording, "add_created", interrupt)
+        assert terminal.run(line, registrar).exit_code == 1
+
+    assert len(terminal.json(line, registrar)["steps"]) == 2
+    assert_open_for_funding(terminal)
 
 
 def test_register__manifest_of_another_cluster__is_refused(record, path, registrar):
