@@ -241,7 +241,7 @@ async def test_refund__offering_failed__pays_the_investor(
     prepared = (await _asked(server, holder, "refund?clusters=1")).json()
     receipt = holder.transfer(prepared["to"], 0, data=prepared["data"])
 
-    assert prepared["text"] == "The offering pays back $300.00."
+    assert prepared["text"] == f"Refund $300.00 to the investor {holder.address}."
     assert borrowing.scenario.system.stablecoin.balanceOf(holder) == 3 * PRICE
     outcome = (await _asked(server, holder, f"subscription/{receipt.txn_hash}")).json()
     assert outcome["text"] == f"$300.00 was paid back to {holder.address}."

@@ -1,4 +1,4 @@
-"""Takes the local cluster from its offer to going live, with the functions of `rackstream run`.
+"""Takes the local cluster from its offer to going live, with the planners of the commands.
 
 Each step is signed by its own party. The chain's clock moves on by OFFERING_SECONDS.
 """
@@ -11,11 +11,13 @@ from dataclasses import replace
 from ape import accounts, chain
 from ape.api import AccountAPI
 
+from rackstream.chain.explain import explain
 from rackstream.deployment.financing_contracts import offering_of, vehicle_of
 from rackstream.deployment.network import newest_time
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
-from rackstream.errors import Incoherent
+from rackstream.errors import ContractReverted, Incoherent
+from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.offering_terms import (
     ALLOTMENT_SECONDS,
@@ -24,6 +26,9 @@ from rackstream.features.clusters.offering_terms import (
     OfferingPlan,
     SaleTerms,
 )
+from rackstream.features.offerings import creation, plans
+from rackstream.features.offerings.contract import OfferingTotals
+from rackstream.features.offerings.reader.terms import read_offering
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.localnet import dev_accounts, local_financing
 from rackstream.localnet.dev_accounts import Account
@@ -31,8 +36,6 @@ from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, 
 from rackstream.localnet.reporter_setup import account_of
 from rackstream.operations import admission
 from rackstream.operations.lending import borrowing, consents, loans
-from rackstream.operations.raising import sale, subscriptions
-from rackstream.operations.raising.offering_refusals import OfferingRefused
 from rackstream.types import BPS, Address
 
 _COUNTRY = 528
@@ -81,10 +84,12 @@ class OfferingSetup:
 
     def offer(self) -> None:
         """Register the cluster, fix the terms, open the subscriptions."""
-        parties = self._sponsor.address, self._trustee.address, _actor(dev_accounts.REGISTRAR)
-        sale.offer(self._record, self._cluster, *parties)
-        sale.constitute(self._record, self._cluster_id, self._plan, self._sponsor)
-        sale.offer(self._record, self._cluster, *parties)
+        record, cluster, registrar = self._record, self._cluster, _actor(dev_accounts.REGISTRAR)
+        record.send(
+            registrar, creation.create, cluster, self._sponsor.address, self._trustee.address
+        )
+        record.send(self._sponsor, creation.finalize, self._cluster_id, cluster)
+        record.send(registrar, creation.create, cluster)
         terms = self._plan.sale
         self._note(
             f"The sponsor offers {terms.hard_cap:,} shares at"
@@ -99,8 +104,8 @@ class OfferingSetup:
         admit(self._system, refused, _EXCLUDED_COUNTRY)
         try:
             self._subscribe(refused, REFUNDED_SHARES)
-        except OfferingRefused as refusal:
-            self._note(f"{refused.name} is refused: {refusal.message}")
+        except ContractReverted as refusal:
+            self._note(f"{refused.name} is refused: {explain(refusal).sentence}")
         else:
             raise Incoherent(f"no holding rule refused {refused.name}", value=refused.address)
         admit(self._system, dev_accounts.REFUNDED_INVESTOR)
@@ -113,13 +118,15 @@ class OfferingSetup:
         _move_to(closes_at)
         self._system.identity.revokeWallet(investor.address, sender=_actor(dev_accounts.COMPLIANCE))
         self._note(f"The attestation of {investor.name} is revoked")
-        issued = sale.allot(record, cluster_id, self._anybody).issued
-        self._note(f"{sum(issued.values()):,} shares are issued to {len(issued)} investors")
+        record.send(self._anybody, plans.allot, cluster_id)
+        issued = self._totals().issued_shares
+        self._note(f"{issued:,} shares are issued to {len(SUBSCRIPTIONS)} investors")
         _move_to(closes_at + ALLOTMENT_SECONDS)
-        refunded, _ = subscriptions.refund(record, cluster_id, investor.address, self._anybody)
+        record.send(self._anybody, plans.refund, cluster_id, investor.address)
+        refunded = self._totals().refunded_usd6
         self._note(f"{investor.name} got no shares, and is refunded {dollars(refunded)}")
-        paid = sale.pay_supplier(record, cluster_id, self._anybody)
-        self._note(f"The supplier is paid {dollars(paid.amount_usd6)} on order")
+        record.send(self._anybody, plans.pay_supplier, cluster_id)
+        self._note(f"The supplier is paid {dollars(self._totals().released_usd6)} on order")
 
     def go_live(self) -> LocalFinancing:
         """Agree on the loan, which can be drawn once the GPUs are accepted, and go live."""
@@ -150,7 +157,9 @@ class OfferingSetup:
             part = local_financing.commitment_usd6(lender, loan.principal_usd6)
             self._system.stablecoin.approve(facility, part, sender=fund(self._system, lender, part))
         _move_to(self._offered_at + local_financing.OFFERING_SECONDS)
-        sale.go_live(record, vehicle, self._cluster_id, _digest("delivery note"), self._trustee)
+        record.send(
+            self._trustee, cluster_plans.go_live, self._cluster_id, _digest("delivery note")
+        )
         self._note("The trustee certifies the GPUs, and the cluster goes live")
         return LocalFinancing(
             Address(offering_of(record).address),
@@ -162,11 +171,13 @@ class OfferingSetup:
         )
 
     def _subscribe(self, investor: Account, shares: int) -> None:
-        payer = fund(self._system, investor, shares * self._plan.sale.price_usd6)
-        paid = subscriptions.subscribe(
-            self._record, self._cluster_id, shares, investor.address, payer
-        )
+        paid = shares * self._plan.sale.price_usd6
+        payer = fund(self._system, investor, paid)
+        self._record.send(payer, plans.subscribe, self._cluster_id, shares)
         self._note(f"{investor.name} pays {dollars(paid)} into escrow for {shares:,} shares")
+
+    def _totals(self) -> OfferingTotals:
+        return self._record.read(lambda platform: read_offering(platform, self._cluster_id)).totals
 
     def _note(self, words: str) -> None:
         self._steps.append((newest_time(), words))

@@ -14,7 +14,6 @@ import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from string import Template
 
 import pytest
 
@@ -25,7 +24,9 @@ ROOT = Path(__file__).resolve().parents[3]
 TERMINAL = """
 import contextlib, io, json, sys
 from rackstream.__main__ import main
-for line in sys.stdin:
+lines = sys.stdin
+for line in lines:
+    sys.stdin = io.StringIO("y\\n" * 9)
     said, status = io.StringIO(), 0
     with contextlib.redirect_stdout(said), contextlib.redirect_stderr(said):
         try:
@@ -41,14 +42,18 @@ class Follower:
 
     def __init__(self, folder: Path, node: Node) -> None:
         self._node = node
-        self._variables: dict[str, str] = {}
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith("RACKSTREAM_")
         }
         self._terminal = subprocess.Popen(
             [sys.executable, "-c", TERMINAL],
             cwd=folder,
-            env={**environment, "PYTHONPATH": os.pathsep.join(sys.path), "COLUMNS": "200"},
+            env={
+                **environment,
+                "PYTHONPATH": os.pathsep.join(sys.path),
+                "COLUMNS": "200",
+                "XDG_CONFIG_HOME": str(folder),
+            },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -57,16 +62,12 @@ class Follower:
     def type(self, line: str) -> str:
         """Run a line of the page; returns what it says."""
         line = line.replace("http://127.0.0.1:8545", self._node.url)
-        words = shlex.split(Template(line).safe_substitute(self._variables))
-        if words[0].startswith("NET="):
-            self._variables["NET"] = words[0].removeprefix("NET=")
-        elif words[0] == "curl":
+        words = shlex.split(line)
+        if words[0] == "curl":
             request = json.loads(words[-1])
             self._node.rpc(request["method"], *request["params"])
         elif words[0] == "rackstream":
-            # The answer to its question.
-            answer = ["--yes"] if "constitute" in words else []
-            return self._run([*words[1:], *answer])
+            return self._run(words[1:])
         return ""
 
     def _run(self, words: list[str]) -> str:
@@ -112,14 +113,14 @@ def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(
     try:
         for block in re.findall(r"```sh\n(.*?)```", page, re.DOTALL):
             said += [follower.type(line) for line in block.replace("\\\n", " ").splitlines()]
-        refunded = follower.type("rackstream run refund $NET --cluster 1 --all")
+        refunded = follower.type("rackstream offering refund 1 --all")
     finally:
         follower.leave()
 
     everything = "".join(said)
-    assert "done: funding opened" in everything
-    assert "$100,000.000000 paid for 1,000 shares of 0x" in everything
+    assert "The funding is open" in everything
+    assert "$100,000.00 paid for 1,000 shares of 0x" in everything
     assert "1,000 shares issued to 0x" in everything
-    assert "$50,000.000000 paid to 0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65" in everything
+    assert "$50,000.00 paid to 0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65" in everything
     assert "cluster 1 is now live" in said[-1]
     assert refunded.endswith("nothing sent: nobody is owed money now\n")

@@ -30,7 +30,6 @@ from rackstream.operations.commands import (
     issue_shares,
     pay,
     quote,
-    refund,
 )
 
 OWN = "0x00000000000000000000000000000000000000AA"
@@ -155,15 +154,6 @@ def test_amount_options__ambiguous_comma__is_a_usage_error_with_both_readings(
     assert done.exit_code == 2
     assert f"Invalid value for '{option}'" in done.output
     assert "'2,75', expected 2.75 or 275" in done.output
-
-
-def test_refund__everybody_and_one_investor__is_a_usage_error(holder: AccountAPI) -> None:
-    options = ["--cluster", "1", "--all", "--investor", str(holder.address)]
-
-    done = CliRunner().invoke(refund.cli, options)
-
-    assert done.exit_code == 2
-    assert "--all and --investor exclude each other" in done.output
 
 
 # -- open_record -------------------------------------------------------------------------------

@@ -35,7 +35,7 @@ from rackstream.config_files import check_keys, sha256_of
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
-from rackstream.formatting import exact_dollars, parse_utc, percent, shares, utc
+from rackstream.formatting import exact_dollars, parse_utc, percent, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Address
 
 SHARE: Final = 10**6
@@ -122,11 +122,10 @@ class SaleTerms:
         """The terms in plain lines."""
         most, least = self.hard_cap * self.price_usd6, self.soft_cap * self.price_usd6
         yield (
-            f"up to {self.hard_cap:,} shares at {exact_dollars(self.price_usd6)}, together"
-            f" {exact_dollars(most)}"
+            f"up to {self.hard_cap:,} shares at {price(self.price_usd6)}, together {price(most)}"
         )
         yield (
-            f"if fewer than {self.soft_cap:,} are sold ({exact_dollars(least)}), everybody gets"
+            f"if fewer than {self.soft_cap:,} are sold ({price(least)}), everybody gets"
             " their money back"
         )
         yield f"subscriptions until {utc(self.closes_at)}"
@@ -214,13 +213,13 @@ class PriorClaims:
         """The limits in plain lines."""
         yield (
             f"running cost, paid before the holders earn: the trustee alone can raise it to"
-            f" {exact_dollars(self.max_tariff)} a kWh and"
-            f" {exact_dollars(self.max_contracted_rate)} a GPU-hour"
+            f" {price(self.max_tariff)} a kWh and"
+            f" {price(self.max_contracted_rate)} a GPU-hour"
         )
         for rank, loan in enumerate(self.loans, start=1):
             yield (
                 f"loan {rank}, repaid before the holders earn: at most"
-                f" {exact_dollars(loan.principal_usd6)} at up to {_percent(loan.rate_bps)} a year"
+                f" {price(loan.principal_usd6)} at up to {_percent(loan.rate_bps)} a year"
             )
         if not self.loans:
             yield "no loans"
@@ -247,8 +246,8 @@ class OfferingPlan:
         least += sum(loan.principal_usd6 for loan in self.loans)
         if least < self.hardware_usd6:
             yield (
-                f"warning: softCap and all loans bring {exact_dollars(least)}, but the hardware"
-                f" costs {exact_dollars(self.hardware_usd6)}"
+                f"warning: softCap and all loans bring {price(least)}, but the hardware"
+                f" costs {price(self.hardware_usd6)}"
             )
 
 
@@ -310,17 +309,17 @@ def _sale(
     _require("hardCap", hard_cap, 1, authorised_shares // SHARE)
     soft_cap = _whole_shares(given, "softCap")
     _require("softCap", soft_cap, 1, hard_cap)
-    price = parse_amount(given["price"], "price")
-    if not 1 <= price <= price_paid_usd6 // hard_cap:
+    price_usd6 = parse_amount(given["price"], "price")
+    if not 1 <= price_usd6 <= price_paid_usd6 // hard_cap:
         raise Incoherent(
-            f"price is {exact_dollars(price)}, must be {exact_dollars(1)} to"
+            f"price is {exact_dollars(price_usd6)}, must be {exact_dollars(1)} to"
             f" {exact_dollars(price_paid_usd6 // hard_cap)}: {hard_cap:,} shares may not cost more"
             f" than the hardware, {exact_dollars(price_paid_usd6)}",
-            value=price,
+            value=price_usd6,
             limit=price_paid_usd6 // hard_cap,
         )
     return SaleTerms(
-        price,
+        price_usd6,
         soft_cap,
         hard_cap,
         _moment(given, "closesAt"),

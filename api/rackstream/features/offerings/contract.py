@@ -6,7 +6,6 @@ have no Vehicles. Shares are whole ones here, 10⁶ of the units that other cont
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -131,18 +130,6 @@ class Offering(Contract):
     ) -> int:
         """What `refund` would pay now, unless the investor is frozen."""
         return int(await self.read("refundableUsd6", cluster_id, investor, block=block))
-
-    def encode_subscribe(self, cluster_id: int, investor: Address, shares: int) -> bytes:
-        """Calldata of `subscribe`."""
-        return self.encode("subscribe", cluster_id, investor, shares)
-
-    def encode_withdraw(self, cluster_id: int) -> bytes:
-        """Calldata of `withdraw`."""
-        return self.encode("withdraw", cluster_id)
-
-    def encode_allot(self, cluster_id: int, investors: Sequence[Address]) -> bytes:
-        """Calldata of `allot`."""
-        return self.encode("allot", cluster_id, list(investors))
 
     def encode_release(self, cluster_id: int) -> bytes:
         """Calldata of `release`."""

@@ -2,112 +2,66 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus, Log
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.errors import ContractReverted
+from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.offerings.contract import OfferingState, offering_in
 from rackstream.features.offerings.reader.offerings import OfferingReading, SubscriptionReading
 from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import UNIT, counted, dollars, shares, utc
+from rackstream.formatting import UNIT, counted, dollars, shares
 from rackstream.kit.web import filters
 from rackstream.types import Address, Epoch
 
-_STATES: Final = {
-    OfferingState.NONE: "This cluster’s shares are not offered.",
-    OfferingState.OPEN: "This is possible after subscriptions have closed.",
-    OfferingState.ALLOTTING: "Subscriptions are closed, and the shares are being issued.",
-    OfferingState.SOLD: "Subscriptions are closed: the shares are sold.",
-    OfferingState.SETTLED: "Subscriptions are closed: the offering is completed.",
-    OfferingState.FAILED: "The offering did not take place. You can get your money back.",
+STATE_WORDS: Final = {
+    OfferingState.NONE: "not offered",
+    OfferingState.OPEN: "open for subscriptions",
+    OfferingState.ALLOTTING: "closed; shares are being issued",
+    OfferingState.SOLD: "sold",
+    OfferingState.SETTLED: "sold and delivered",
+    OfferingState.FAILED: "failed; subscribers get their money back",
 }
-
-ALLOTMENT_SECONDS: Final = 7 * 86_400
-"""Offering.ALLOTMENT_SECONDS."""
 
 WITHDRAWAL_NOTICE_SECONDS: Final = 2 * 86_400
 """Offering.WITHDRAWAL_NOTICE_SECONDS."""
 
 
-def offering_reason(refusal: ContractReverted, asked_shares: int = 0) -> str | None:
-    """Why the Offering refuses a call for `asked_shares`; None if something else refuses it."""
-    words = _REASONS.get(refusal.name)
-    return None if words is None else words(refusal.arguments, asked_shares)
-
-
-def _investor_refused(fields: Mapping[str, Any], asked: int) -> str:
-    refusal, limit = HoldingRefusal(fields["refusal"]), fields["limit"]
-    # With what the investor has subscribed before.
-    total = fields["shares"]
+def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
+    """The holding rule that refuses `investor` with `wanted` whole shares, and what would pass."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
-            "This address is not admitted as an investor. A KYC provider of the platform has to"
-            " attest it first."
+            f"{investor} is not admitted as an investor, or its admission has ended. A KYC provider"
+            " of the platform must admit it first."
         )
     if refusal is HoldingRefusal.RECEIVER_BLOCKED:
-        return "This wallet was lost and replaced. Subscribe with the new one."
+        return f"The wallet {investor} was lost and replaced. Use the investor’s new wallet."
     if refusal is HoldingRefusal.COUNTRY_EXCLUDED:
         return (
-            f"Investors of your country (ISO 3166-1 number {limit:03d}) may not hold these shares."
+            f"{investor} belongs to an investor from country {limit:03d} (ISO 3166-1), which this"
+            " share excludes."
         )
     if refusal is HoldingRefusal.RECEIVER_BELOW_MINIMUM:
-        missing = -(-limit // UNIT) - (total - asked)
         return (
-            f"Each investor must hold at least {shares(limit)} shares. Subscribe {missing:,} or"
-            " more."
+            f"{investor} would have {counted(wanted, 'share')}, but must hold at least"
+            f" {shares(limit)}: {-(-limit // UNIT):,} or more in all would pass."
         )
     if refusal is HoldingRefusal.RECEIVER_ABOVE_MAXIMUM:
-        left = limit // UNIT - (total - asked)
-        can = f"You can subscribe at most {left:,} now." if left > 0 else "You have as many."
-        return f"Each investor may hold at most {shares(limit)} shares. {can}"
+        return (
+            f"The investor of {investor} would have {counted(wanted, 'share')}, but may hold at"
+            f" most {shares(limit)} in all wallets: up to {limit // UNIT:,} in all would pass."
+        )
     if refusal is HoldingRefusal.TOO_MANY_HOLDERS:
-        return f"These shares may have {limit:,} holders, and all places are taken."
-    return "The rules of these shares do not admit this address."
-
-
-def _out_of_range(fields: Mapping[str, Any], _: int) -> str:
-    left = fields["limit"]
-    return (
-        f"{left:,} shares are left. Subscribe 1 to {left:,}." if left else "All shares are taken."
-    )
-
-
-_FROZEN: Final = "An order has frozen this address and holds its money. The money stays yours."
-
-_REASONS: Final[Mapping[str, Callable[[Mapping[str, Any], int], str]]] = {
-    "Offering_InvestorRefused": _investor_refused,
-    "Offering_SharesOutOfRange": _out_of_range,
-    "Offering_AttestationTooShort": lambda fields, _: (
-        f"Your admission as an investor ends on {utc(fields['expiresAt'])}. It must last until the"
-        f" shares are issued, {utc(fields['limit'])}. Have it renewed first."
-    ),
-    "Offering_TooManySubscribers": lambda fields, _: (
-        f"These shares may have {fields['limit']:,} holders, and as many investors have subscribed."
-    ),
-    "Offering_WrongState": lambda fields, _: _STATES[OfferingState(fields["state"])],
-    "Offering_NotInFunding": lambda *_: "The registrar has not opened the cluster’s funding.",
-    "Offering_InflowPaused": lambda fields, _: (
-        f"The platform has paused new money until {utc(fields['untilAt'])}. Try again then."
-    ),
-    "Offering_VehicleReplaced": lambda *_: (
-        "The contract that runs this offering was replaced, so it takes no more money."
-    ),
-    "Offering_TooLateToWithdraw": lambda fields, _: (
-        f"Subscriptions could be withdrawn until {utc(fields['limit'])}."
-    ),
-    "Offering_NotSubscribed": lambda *_: "This address has no subscription.",
-    "Offering_NothingToRefund": lambda *_: "There is nothing to refund now.",
-    "Facility_NothingToClaim": lambda *_: "There is nothing to claim yet.",
-    "Facility_Frozen": lambda *_: _FROZEN,
-    "Payees_Frozen": lambda *_: _FROZEN,
-}
+        return (
+            f"The share may have {limit:,} investors, and all places are taken. {investor} can take"
+            " part if another investor leaves."
+        )
+    return f"The holding rules refuse {investor}: {refusal.name.lower().replace('_', ' ')}."
 
 
 @dataclass(frozen=True)
@@ -125,9 +79,14 @@ class OfferingPage:
         return self.reading.state is OfferingState.OPEN and status is ClusterStatus.FUNDING
 
     @property
+    def awaits_funding(self) -> bool:
+        """Whether the terms are fixed, and the registrar has not opened the funding yet."""
+        return self.reading.state is OfferingState.OPEN and not self.is_open
+
+    @property
     def label(self) -> str:
         """The state in a word or two."""
-        if self.reading.state is OfferingState.OPEN and not self.is_open:
+        if self.awaits_funding:
             return "Not open yet"
         return {
             OfferingState.OPEN: "Open",
@@ -247,12 +206,72 @@ def describe_outcome(platform: Platform, investor: Address, logs: Sequence[Log])
     return None
 
 
-def _without_request(
-    sentence: Callable[[Mapping[str, Any], int], str], fields: Mapping[str, Any]
-) -> str:
-    return sentence(fields, 0)
+def _wrong_state(fields: Mapping[str, Any]) -> str:
+    cluster_id, state = fields["clusterId"], OfferingState(fields["state"])
+    if state is OfferingState.NONE:
+        return f"The shares of cluster {cluster_id} are not offered."
+    when = "until subscriptions close" if state is OfferingState.OPEN else "now"
+    return (
+        f"This is not possible {when}. The offering of cluster {cluster_id} is"
+        f" {STATE_WORDS[state]}."
+    )
+
+
+def _out_of_range(fields: Mapping[str, Any]) -> str:
+    left = fields["limit"]
+    return (
+        f"{left:,} shares are left. Subscribe 1 to {left:,}." if left else "All shares are taken."
+    )
 
 
 REVERTS: Final[Reverts] = {
-    name: partial(_without_request, sentence) for name, sentence in _REASONS.items()
+    "Offering_WrongState": _wrong_state,
+    "Offering_SharesOutOfRange": _out_of_range,
+    "Offering_InvestorRefused": lambda fields: holding_rule(
+        HoldingRefusal(fields["refusal"]), fields["limit"], fields["investor"], fields["shares"]
+    ),
+    "Offering_AttestationTooShort": (
+        "The admission of {investor} ends on {expiresAt}. It must last until the shares are issued,"
+        " {limit:time}. Have a KYC provider renew it first."
+    ),
+    "Offering_TooManySubscribers": (
+        "The share may have {limit:,} investors, and as many have subscribed. There is room again"
+        " if one withdraws."
+    ),
+    "Offering_NotInFunding": "The registrar has not opened the funding of cluster {clusterId}.",
+    "Offering_InflowPaused": "The platform has paused new money until {untilAt}. Try again then.",
+    "Offering_VehicleReplaced": (
+        "The registrar has replaced the Vehicle of cluster {clusterId}. The offering takes no money"
+        " and pays only its subscribers."
+    ),
+    "Offering_NotSubscribed": "{investor} has no subscription in cluster {clusterId}.",
+    "Offering_TooLateToWithdraw": "Subscriptions could be withdrawn until {limit:time}.",
+    "Offering_NothingToRefund": "There is nothing to refund now.",
+    "Offering_NothingToRelease": (
+        "Nothing is due to the supplier of cluster {clusterId} now. Any rest is due as GPUs pass"
+        " the acceptance test."
+    ),
+    "Offering_ReturnOutOfRange": (
+        "{amountUsd6} cannot be given back: the supplier has {limit:usd} from the offering."
+    ),
+    "Offering_NotAParty": (
+        "Only the sponsor or the trustee of cluster {clusterId} can cancel its offering, not"
+        " {caller}."
+    ),
+    "Offering_TooLateToCancel": (
+        "The offering of cluster {clusterId} could be cancelled until the supplier was paid or the"
+        " cluster was live. The supplier has {releasedUsd6}."
+    ),
+    "Offering_AlreadyOffered": "The shares of cluster {clusterId} were already offered.",
+    "Offering_NotProposed": (
+        "Cluster {clusterId} cannot be offered: it is unknown, or its funding is already open."
+    ),
+    "Offering_NotTheVehicle": "Only the cluster’s Vehicle {expected} can do this, not {caller}.",
+    "Offering_TermOutOfRange": "The term {term} is {value}, must be {minimum} to {maximum}.",
+    "Offering_InvalidPayee": "{payee} cannot be the payee: money paid to it would be lost.",
+    "Offering_Short": "The stablecoin transferred only {received:usd} of {amountUsd6}.",
+    "Offering_UnsupportedStablecoin": (
+        "The stablecoin {stablecoin} has {decimals} decimals, must have {required}."
+    ),
+    "Payees_Frozen": "{owner} is frozen by a legal order. Its money is held until that is lifted.",
 }

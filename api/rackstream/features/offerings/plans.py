@@ -1,92 +1,238 @@
-"""Plans an investor's subscription, withdrawal and refund.
-
-A holding rule that is in the way is named before anything is approved.
-"""
+"""Plans the transactions that move an offering's money: into the escrow, to the supplier, back."""
 
 from __future__ import annotations
 
-from rackstream.chain.contracts import Contract, Stablecoin
-from rackstream.chain.plan import Plan, Step
+from itertools import compress
+from typing import Final
+
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.errors import ContractReverted, TransactionRefused, UnknownCluster
-from rackstream.features.offerings.contract import Offering, offering_in
-from rackstream.features.offerings.messages import offering_reason
-from rackstream.formatting import counted, dollars
-from rackstream.types import Address, ClusterId
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
+from rackstream.features.offerings.contract import Offering, Vehicle, first_block, offering_in
+from rackstream.features.offerings.messages import STATE_WORDS
+from rackstream.features.offerings.reader.offerings import OfferingReader
+from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
+from rackstream.features.offerings.reader.terms import read_offering
+from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.types import Address, ClusterId, Epoch
+
+MAX_ALLOTMENTS: Final = 100
+"""Investors in one transaction: about 70,000 gas each."""
+
+_PARALLEL_CALLS: Final = 16
 
 
-async def plan_subscription(
-    platform: Platform, investor: Address, cluster_id: ClusterId, shares: int
-) -> Plan:
-    """A subscription for whole shares, or the approval of its price, which has to come first.
-
-    Raises TransactionRefused if the subscription would fail, UnknownCluster.
-    """
-    offering = offering_of(platform, cluster_id)
-    cost = shares * (await offering.terms_of(cluster_id)).price_usd6
-    data = offering.encode_subscribe(cluster_id, investor, shares)
-    text = f"You subscribe {counted(shares, 'share')} of cluster {cluster_id} for {dollars(cost)}."
-    try:
-        await platform.client.call(offering.address, data, sender=investor)
-    except ContractReverted as refusal:
-        reason = offering_reason(refusal, shares)
-        if reason is not None:
-            raise TransactionRefused(reason, value=shares) from refusal
-        coin = Stablecoin(platform.client, platform.deployment.stablecoin_address())
-        balance = await coin.balance_of(investor)
-        if balance < cost:
-            raise TransactionRefused(
-                f"{counted(shares, 'share')} cost {dollars(cost)}, and this address has"
-                f" {dollars(balance)}.",
-                value=shares,
-            ) from refusal
-        if await coin.allowance(investor, offering.address) >= cost:
-            raise
-        approval = coin.encode("approve", offering.address, cost)
-        # The stablecoin can be paused, or have blocked the account.
-        await _simulate(coin, approval, investor)
-        return Plan.of(
-            Step(
-                coin.address,
-                approval,
-                f"First allow the offering to take {dollars(cost)}, the price of"
-                f" {counted(shares, 'share')}. Your wallet then asks again, for the subscription.",
-                is_approval=True,
-            ),
-            later=[text],
-        )
-    return Plan.of(Step(offering.address, data, text))
-
-
-async def plan_withdrawal(platform: Platform, investor: Address, cluster_id: ClusterId) -> Plan:
-    """The withdrawal of a whole subscription. Raises ContractReverted, UnknownCluster."""
-    offering = offering_of(platform, cluster_id)
-    data = offering.encode_withdraw(cluster_id)
-    await _simulate(offering, data, investor)
-    shares = (await offering.subscription_of(cluster_id, investor)).shares
-    paid = shares * (await offering.terms_of(cluster_id)).price_usd6
-    text = (
-        f"You cancel your subscription of {counted(shares, 'share')} and get back {dollars(paid)}."
-    )
-    return Plan.of(Step(offering.address, data, text))
-
-
-async def plan_refund(platform: Platform, investor: Address, cluster_id: ClusterId) -> Plan:
-    """What an investor can get back. Raises ContractReverted, UnknownCluster."""
-    offering = offering_of(platform, cluster_id)
-    data = offering.encode_refund(cluster_id, investor)
-    amount = int.from_bytes(await _simulate(offering, data, investor))
-    text = f"The offering pays back {dollars(amount)}."
-    return Plan.of(Step(offering.address, data, text))
-
-
-async def _simulate(contract: Contract, data: bytes, sender: Address) -> bytes:
-    return await contract.client.call(contract.address, data, sender=sender)
-
-
-def offering_of(platform: Platform, cluster_id: ClusterId) -> Offering:
+def offering_of(platform: Platform, cluster_id: int) -> Offering:
     """Raises UnknownCluster if the deployment has no Offering."""
     offering = offering_in(platform.client, platform.deployment)
     if offering is None:
         raise UnknownCluster(cluster_id)
     return offering
+
+
+async def subscribe(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    shares: int,
+    investor: Address | None = None,
+    *,
+    in_all: bool = False,
+) -> Plan:
+    """Pay for whole shares of `investor`, by default the sender. With `in_all`, `shares` includes
+    earlier subscriptions.
+
+    A holding rule that is in the way is named before the sender needs the money.
+    """
+    offering, investor = await _known(platform, cluster_id), investor or sender
+    before = (await offering.subscription_of(cluster_id, investor, block=NEXT_BLOCK)).shares
+    already = f"{investor} has already subscribed to {counted(before, 'share')}."
+    if in_all:
+        if shares <= before:
+            return Plan(note=f"nothing sent: {already}")
+        shares -= before
+    cost = shares * (await offering.terms_of(cluster_id)).price_usd6
+    text = f"Subscribe to {counted(shares, 'share')} of cluster {cluster_id} for {price(cost)}"
+    text += f", {before + shares:,} in all." if before else "."
+    step = offering.step("subscribe", cluster_id, investor, shares, text=text)
+    try:
+        await platform.client.call(offering.address, step.data, sender=sender, block=NEXT_BLOCK)
+    except ContractReverted as revert:
+        # The stablecoin refuses too while the approval is missing.
+        if revert.name.startswith("Offering_"):
+            raise
+    if (held := await platform.stablecoin.balance_of(sender)) < cost:
+        raise TransactionRefused(
+            f"{counted(shares, 'share')} cost {price(cost)}, and this address has {price(held)}.",
+            value=cost,
+            limit=held,
+        )
+    for_another = f"The shares, and any refund, go to {investor}, not to the account that pays."
+    return Plan.of(
+        await platform.approval(sender, offering, cost),
+        step,
+        terms=[] if investor == sender else [for_another],
+        done_before=already if before and not in_all else None,
+    )
+
+
+async def unsubscribe(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Withdraw the sender's whole subscription."""
+    offering = await _known(platform, cluster_id)
+    shares = (await offering.subscription_of(cluster_id, sender)).shares
+    paid = shares * (await offering.terms_of(cluster_id)).price_usd6
+    text = f"Cancel your subscription of {counted(shares, 'share')} and get back {price(paid)}."
+    return Plan.of(offering.step("withdraw", cluster_id, text=text))
+
+
+async def refund(
+    platform: Platform, sender: Address, cluster_id: int, investor: Address | None = None
+) -> Plan:
+    """Pay back what is due to `investor`, by default the sender."""
+    offering, investor = await _known(platform, cluster_id), investor or sender
+    amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
+    return Plan.of(_refund_step(offering, cluster_id, investor, amount))
+
+
+async def refund_all(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Pay back every investor to whom money is due. A frozen one does not stop the others."""
+    offering = await _known(platform, cluster_id)
+
+    async def step_for(investor: Address) -> Step | None:
+        amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
+        return _refund_step(offering, cluster_id, investor, amount) if amount else None
+
+    investors = await _subscribers(platform, cluster_id)
+    steps = await map_concurrently(step_for, investors, _PARALLEL_CALLS)
+    return Plan.of(*steps, is_independent=True, note="nothing sent: nobody is owed money now")
+
+
+async def cancel(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Cancel an offering, as its sponsor or trustee."""
+    found = await read_offering(platform, cluster_id)
+    name = await (await platform.share(cluster_id)).name()
+    terms = [
+        f"The offering of {name} (cluster {cluster_id}) is {STATE_WORDS[found.state]}.",
+        f"Subscribed: {counted(found.totals.subscribed_shares, 'share')}. Held for the investors:"
+        f" {price(found.totals.escrow_usd6)}.",
+    ]
+    step = platform.get(Offering).step("cancel", cluster_id, text="Cancel it for good.")
+    return Plan.of(step, terms=terms)
+
+
+async def allot(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Issue the shares that were paid for. The contract skips investors whom a holding rule
+    refuses."""
+    offering = await _known(platform, cluster_id)
+    waiting = await without_shares(offering, cluster_id, await _subscribers(platform, cluster_id))
+    steps = [allotment_step(offering, cluster_id, batch) for batch in in_batches(waiting)]
+    return Plan(steps, note="nothing sent: nobody is waiting for shares")
+
+
+async def without_shares(
+    offering: Offering, cluster_id: int, investors: list[Address]
+) -> list[Address]:
+    """Those of the investors who have paid and still wait for their shares."""
+
+    async def is_waiting(investor: Address) -> bool:
+        found = await offering.subscription_of(cluster_id, investor)
+        return found.shares > 0 and not found.is_allotted
+
+    return list(compress(investors, await map_concurrently(is_waiting, investors, _PARALLEL_CALLS)))
+
+
+def in_batches(investors: list[Address]) -> list[list[Address]]:
+    """The investors of each transaction of an allotment."""
+    firsts = range(0, len(investors), MAX_ALLOTMENTS)
+    return [investors[first : first + MAX_ALLOTMENTS] for first in firsts]
+
+
+def allotment_step(offering: Offering, cluster_id: int, investors: list[Address]) -> Step:
+    text = f"Issue the shares of cluster {cluster_id} to {counted(len(investors), 'investor')}."
+    return offering.step("allot", cluster_id, investors, text=text)
+
+
+async def evaluate_test(
+    platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
+) -> Plan:
+    """Evaluate an acceptance test that has ended. While it runs, the plan has no step and no note.
+
+    A failed test starts again. One that has just ended may still pass some hours later, so it may
+    fail only a day after its end. Raises Conflict while the payee is being replaced.
+    """
+    vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
+    last = Epoch(await vehicle.test_ends_with())
+    if not last or (await platform.oracle.reading(cluster_id)).epoch < last:
+        return Plan()
+    fails_at = epoch_end(last) + SECONDS_A_DAY
+    if await vehicle.read("accept", block=NEXT_BLOCK) or await platform.now() >= fails_at:
+        step = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
+        return Plan.of(step, later=["Pay the supplier for the GPUs that have passed."])
+    return Plan(
+        note="acceptance test: would fail now, so it goes on. Run this command again later; from"
+        f" {utc(fails_at)} on, a failed test ends and the next one begins"
+    )
+
+
+async def pay_supplier(
+    platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
+) -> Plan:
+    """Pay the payee what is due. Raises Conflict while the payee is being replaced."""
+    await _paying_vehicle(platform, cluster_id, pay_old_payee)
+    found = await read_offering(platform, cluster_id)
+    text = f"Pay {price(found.releasable_usd6)} from the escrow to {found.terms.payee}."
+    return Plan.of(platform.get(Offering).step("release", cluster_id, text=text))
+
+
+async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd6: int) -> Plan:
+    """Pay money that the supplier got back into the escrow."""
+    totals = (await read_offering(platform, cluster_id)).totals
+    if usd6 > (kept := totals.released_usd6 - totals.returned_usd6):
+        raise ContractReverted("Offering_ReturnOutOfRange", {"amountUsd6": usd6, "limit": kept})
+    offering = platform.get(Offering)
+    text = f"Give {price(usd6)} back to the investors of cluster {cluster_id}."
+    step = offering.step("giveBack", cluster_id, usd6, text=text)
+    return Plan.of(await platform.approval(sender, offering, usd6), step)
+
+
+async def returned_by(platform: Platform, cluster_id: int, payer: Address) -> int:
+    """The total that an account has given back to an offering, in 10⁻⁶ dollars."""
+    events = (await _known(platform, cluster_id)).newest_first(
+        ["MoneyReturned"], from_block=first_block(platform.deployment), first_indexed=cluster_id
+    )
+    payments = [event.fields async for event in events]
+    return sum(payment["amountUsd6"] for payment in payments if payment["payer"] == payer)
+
+
+async def _known(platform: Platform, cluster_id: int) -> Offering:
+    await platform.cluster(cluster_id)
+    return offering_of(platform, cluster_id)
+
+
+async def _subscribers(platform: Platform, cluster_id: int) -> list[Address]:
+    reader = OfferingReader(platform.client, platform.deployment)
+    return await reader.subscribers(ClusterId(cluster_id), (await platform.client.block()).number)
+
+
+def _refund_step(offering: Offering, cluster_id: int, investor: Address, usd6: int) -> Step:
+    text = f"Refund {price(usd6)} to the investor {investor}."
+    return offering.step("refund", cluster_id, investor, text=text)
+
+
+async def _paying_vehicle(platform: Platform, cluster_id: int, pay_old_payee: bool) -> Vehicle:
+    vehicle = await vehicle_of(platform, cluster_id)
+    if pay_old_payee:
+        return vehicle
+    block = await platform.client.block()
+    if payee := pending_payee(
+        await PendingCallReader(platform.deployment).read(vehicle, block.number)
+    ):
+        raise Conflict(
+            f"the payee is being replaced by {payee}, and this would pay the old one. Wait until"
+            " the change is made, or pay the old payee with --pay-old-payee",
+            value=payee,
+        )
+    return vehicle

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import pathlib
+from collections.abc import Awaitable, Callable
 from typing import Annotated, Final
 
 from fastapi import Path, Query, Request, Response
 from starlette.exceptions import HTTPException
 
+from rackstream.chain.plan import Plan, simulate
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import NotFound, TransactionRefused
+from rackstream.errors import TransactionRefused
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, cluster_page
+from rackstream.features.offerings import plans
 from rackstream.features.offerings.messages import OfferingPage
-from rackstream.features.offerings.plans import (
-    plan_refund,
-    plan_subscription,
-    plan_withdrawal,
-)
 from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
+from rackstream.features.offerings.reader.terms import NoOffering
 from rackstream.features.offerings.schemas import (
     ListedOfferings,
     OfferingAnswer,
@@ -101,35 +100,32 @@ async def get_subscribe(
     count = bare_number(shares, "share")
     if not (count.isascii() and count.isdecimal() and len(count) <= _MAX_DIGITS and int(count)):
         raise TransactionRefused("Enter a whole number of shares, such as 100.", value=shares)
-    investor = parse_address(address, "address")
-    platform = site_of(request).platform
-    return next_step(
-        await plan_subscription(platform, investor, parse_clusters(clusters)[0], int(count))
-    )
+    return await _first_step(request, address, clusters, plans.subscribe, int(count))
 
 
 @routes.wallet("/withdraw")
 async def get_withdraw(request: Request, address: str, clusters: str) -> Response:
     """The transaction that cancels a subscription."""
-    investor = parse_address(address, "address")
-    return next_step(
-        await plan_withdrawal(site_of(request).platform, investor, parse_clusters(clusters)[0])
-    )
+    return await _first_step(request, address, clusters, plans.unsubscribe)
 
 
 @routes.wallet("/refund")
 async def get_refund(request: Request, address: str, clusters: str) -> Response:
     """The transaction that refunds an investor."""
-    investor = parse_address(address, "address")
-    return next_step(
-        await plan_refund(site_of(request).platform, investor, parse_clusters(clusters)[0])
-    )
+    return await _first_step(request, address, clusters, plans.refund)
 
 
-class NoOffering(NotFound):
-    """A cluster whose shares were never offered."""
-
-    code = "no-offering"
+async def _first_step(
+    request: Request,
+    address: str,
+    clusters: str,
+    planner: Callable[..., Awaitable[Plan]],
+    *arguments: object,
+) -> Response:
+    platform, investor = site_of(request).platform, parse_address(address, "address")
+    plan = await planner(platform, investor, parse_clusters(clusters)[0], *arguments)
+    await simulate(platform, plan.steps, investor)
+    return next_step(plan)
 
 
 async def _page(reading: BlockReader, found: OfferingReading) -> OfferingPage:

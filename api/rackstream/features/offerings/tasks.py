@@ -13,8 +13,7 @@ would pay the old payee.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from itertools import compress
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import structlog
@@ -25,6 +24,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import ChainError
+from rackstream.features.offerings import plans
 from rackstream.features.offerings.contract import (
     Offering,
     OfferingState,
@@ -39,9 +39,6 @@ from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import Address, ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)
-
-MAX_ALLOTMENTS: Final = 100
-"""Investors in one transaction: about 70,000 gas each."""
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
 """A passed test allows lending for twice as long; then the hardware is tested again."""
@@ -95,7 +92,9 @@ class OfferingTasks(TaskFinder):
             totals = await self._offering.totals_of(cluster_id, block=block.number)
             if state is OfferingState.ALLOTTING:
                 investors = await self._reader.subscribers(cluster_id, block.number)
-                waiting[cluster_id] = await self._without_shares(cluster_id, investors)
+                waiting[cluster_id] = await plans.without_shares(
+                    self._offering, cluster_id, investors
+                )
             elif totals.escrow_usd6 >= self.context.min_usd6 and _can_refund(state, totals):
                 refunds += await self._refunds(cluster_id, block.number)
         self._waiting = waiting
@@ -103,17 +102,6 @@ class OfferingTasks(TaskFinder):
 
     async def due(self) -> list[Task]:
         return await for_each_offering(self.context, self._of_cluster) + await super().due()
-
-    async def _without_shares(
-        self, cluster_id: ClusterId, investors: Sequence[Address]
-    ) -> list[Address]:
-        async def is_waiting(investor: Address) -> bool:
-            found = await self._offering.subscription_of(cluster_id, investor)
-            return found.shares > 0 and not found.is_allotted
-
-        return list(
-            compress(investors, await map_concurrently(is_waiting, investors, _PARALLEL_CALLS))
-        )
 
     async def _refunds(self, cluster_id: ClusterId, block: int) -> list[Task]:
         offering = self._offering
@@ -145,14 +133,14 @@ class OfferingTasks(TaskFinder):
     async def _allotments(self, cluster_id: ClusterId, now: int) -> list[Task]:
         """The holding rules may refuse an investor today and admit them tomorrow."""
         # Another keeper may have made the allotment since the search.
-        waiting = await self._without_shares(cluster_id, self._waiting.get(cluster_id, []))
+        waiting = await plans.without_shares(
+            self._offering, cluster_id, self._waiting.get(cluster_id, [])
+        )
         self._waiting[cluster_id] = waiting
         tasks = []
-        for first in range(0, len(waiting), MAX_ALLOTMENTS):
-            investors = waiting[first : first + MAX_ALLOTMENTS]
+        for investors in plans.in_batches(waiting):
             digest = keccak256("/".join(investors).encode()).hex()
-            text = f"Allot the shares of cluster {cluster_id}."
-            step = self._offering.step("allot", cluster_id, investors, text=text)
+            step = plans.allotment_step(self._offering, cluster_id, investors)
             if await self.context.simulate(step) is not None:
                 tasks.append(_task(f"allot/{cluster_id}/{now // SECONDS_A_DAY}/{digest}", step))
         return tasks

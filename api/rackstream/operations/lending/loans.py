@@ -16,12 +16,12 @@ from rackstream.errors import DeploymentError, NotFound
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING
 from rackstream.features.offerings.contract import first_block
+from rackstream.features.offerings.messages import holding_rule
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import exact_dollars, utc
 from rackstream.operations.clusters import ZERO_ADDRESS
 from rackstream.operations.events import events_of, newest_first
 from rackstream.operations.income import approve
-from rackstream.operations.raising.offering_refusals import holding_rule
 from rackstream.types import Address
 
 NOW: Final = "pending"

@@ -146,8 +146,7 @@ def test_describe__too_little_money_for_the_hardware__is_a_warning(
 ) -> None:
     lines = list(plan_in(document, tmp_path).describe())
     assert lines[-1] == (
-        "warning: softCap and all loans bring $225,000.000000, but the hardware costs"
-        " $300,000.000000"
+        "warning: softCap and all loans bring $225,000.00, but the hardware costs $300,000.00"
     )
 
     document["offering"]["softCap"] = 1_500

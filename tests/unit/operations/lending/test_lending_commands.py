@@ -26,7 +26,6 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.operations.lending.consents import NotReady
 from rackstream.operations.lending.loans import LendingRefused
 from rackstream.operations.lifecycle.retirement import ProceedsKind
-from rackstream.operations.raising.offering_refusals import OfferingRefused
 from tests.support.borrowing import PRINCIPAL, RATE_BPS, BorrowingRaise, offer_and_borrow
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import DAY, HARD_CAP
@@ -212,9 +211,6 @@ def test_consent__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_un
     assert opened.facility.maxDeposit(lender) == 0
     with pytest.raises(LendingRefused, match="blocked deposits"):
         _lend(run, opened)
-    with pytest.raises(NotReady, match=f"being replaced by {customer.address}"):
-        run(customer, "pay_supplier")
-    assert f"paid to {opened.raised.supplier}" in run(customer, "pay_supplier", pay_old_payee=True)
 
     (unblock,) = re.findall(r"call (0x\w+)", run(trustee, "consent", unblock_loan=1))
     run(sponsor, "consent", call_id=unblock)
@@ -324,7 +320,7 @@ def test_lend__deposit_not_mined_yet__sends_nothing(run: Run, opened: BorrowingR
     assert facility.lentUsd6() == part
 
 
-@pytest.mark.parametrize("name", ["lend", "repay", "give_back"])
+@pytest.mark.parametrize("name", ["lend", "repay"])
 def test_payment_options__both_neither_or_zero__are_refused(
     run: Run, customer: AccountAPI, name: str
 ) -> None:
@@ -361,24 +357,6 @@ def test_repay__lending_is_open__takes_only_the_interest(
 
     assert "only the interest can be repaid: $16.4" in said
     assert opened.facility.loan().principalUsd6 == PRINCIPAL // 2
-
-
-def test_give_back__repeated__reaches_the_investor_once(
-    run: Run, borrowing: BorrowingRaise, holder: AccountAPI
-) -> None:
-    raised = borrowing.raised
-    offering, cluster_id = raised.offering, raised.cluster_id
-    if offering.releasableUsd6(cluster_id):
-        offering.release(cluster_id, sender=holder)
-    released = int(offering.totalsOf(cluster_id).releasedUsd6)
-    with pytest.raises(OfferingRefused, match=rf"is more than .* \${released // USD:,}.000000"):
-        run(raised.supplier, "give_back", amount=released + 1)
-
-    assert "$500.000000 given back" in run(raised.supplier, "give_back", total=500 * USD)
-    assert "nothing sent" in run(raised.supplier, "give_back", total=500 * USD)
-
-    travel_to(int(offering.termsOf(cluster_id).deliverBy))
-    assert offering.refundableUsd6(cluster_id, holder) == 500 * USD
 
 
 def test_claim_loan__income_of_a_month__pays_the_first_instalment(

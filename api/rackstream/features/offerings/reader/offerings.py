@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import structlog
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ClusterRegistry, IdentityRegistry
+from rackstream.chain.contracts import At, ClusterRegistry, IdentityRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
@@ -86,7 +86,7 @@ class OfferingReader:
             ClusterId(one.fields["clusterId"]) for one in events if one.name == "SharesOffered"
         )
 
-    async def read(self, cluster_id: ClusterId, block: int) -> OfferingReading | None:
+    async def read(self, cluster_id: ClusterId, block: At) -> OfferingReading | None:
         """A cluster's offering; None if it has none."""
         offering = self.contract
         if offering is None:
@@ -107,30 +107,29 @@ class OfferingReader:
             cluster_id, state, terms, totals, releasable, hardware, test_ends_with
         )
 
+    async def charter(self, cluster_id: ClusterId, block: int) -> Any:
+        """The struct `Charter` of an offered cluster. It is only in an event, which the Vehicle
+        emits when it offers the shares."""
+        for offer in await self._events.until(block) if self._events else ():
+            if offer.name == "SharesOffered" and offer.fields["clusterId"] == cluster_id:
+                vehicle, at = Vehicle(self._client, offer.fields["vehicle"]), offer.log.block_number
+                for event in await vehicle.events(
+                    ["VehicleConstituted"], from_block=at, to_block=at
+                ):
+                    return event.fields["charter"]
+        raise Unavailable(f"the node has no event with the charter of cluster {cluster_id}")
+
     async def lock_up(self, cluster_id: ClusterId, block: Block) -> list[str]:
         """The lock-ups of an offered cluster's shares, one a line."""
-        if self.contract is None or self._events is None:
+        if self.contract is None:
             return []
         client, address_of, at = self._client, self._deployment.address_of, block.number
-        vehicle = Vehicle(client, (await self.contract.totals_of(cluster_id, block=at)).vehicle)
-        # The charter is only in an event, which the Vehicle emits when it offers the shares.
-        charters = [
-            event.fields["charter"]
-            for offer in await self._events.until(at)
-            if offer.name == "SharesOffered" and offer.fields["clusterId"] == cluster_id
-            for event in await vehicle.events(
-                ["VehicleConstituted"],
-                from_block=offer.log.block_number,
-                to_block=offer.log.block_number,
-            )
-        ]
-        if not charters:
-            raise Unavailable(f"the node has no event with the charter of cluster {cluster_id}")
+        charter = await self.charter(cluster_id, at)
         registry = ClusterRegistry(client, address_of("ClusterRegistry"))
         share = (await registry.cluster(cluster_id, block=at)).share
         identities = IdentityRegistry(client, address_of("IdentityRegistry"))
         limits = await identities.read("limitsOf", share, block=at)
-        return describe_lock_up(charters[0], limits, block.time)
+        return describe_lock_up(charter, limits, block.time)
 
     async def subscription(
         self, cluster_id: ClusterId, investor: Address, block: int

@@ -7,10 +7,11 @@ from rackstream.chain.abi import contract_abi
 from rackstream.deployment.financing_contracts import (
     LoanCeiling,
     deploy_facility,
-    require_genuine_facility,
 )
 from rackstream.deployment.system import instance
-from rackstream.errors import DeploymentError
+from rackstream.errors import Conflict
+from rackstream.features.clusters.offering_terms import LoanLimits
+from rackstream.features.offerings import creation
 from tests.support.raising import found_cluster
 from tests.support.scenario import USD, Scenario
 
@@ -24,11 +25,16 @@ def founded(record, deployer, registrar, kyc_provider, issuer, operator, trustee
     return deploy_facility(system, vehicle, cluster_id, "L", ceiling, issuer), vehicle, cluster_id
 
 
+def require_genuine_facility(record, facility, vehicle, cluster_id):
+    arguments = facility.address, vehicle.address, cluster_id, LoanLimits(1_000 * USD, 1_200)
+    record.read(lambda platform: creation.require_genuine_facility(platform, *arguments))
+
+
 def test_require_genuine_facility__made_for_another_cluster__is_refused(record, founded):
     facility, vehicle, cluster_id = founded
     require_genuine_facility(record, facility, vehicle, cluster_id)
 
-    with pytest.raises(DeploymentError, match="is not a Facility"):
+    with pytest.raises(Conflict, match="is not a Facility"):
         require_genuine_facility(record, facility, vehicle, cluster_id + 1)
 
 
@@ -42,10 +48,10 @@ def test_require_genuine_facility__same_code_with_forged_storage__is_refused(
     one_in_slot_2 = "6001600255"
     address = f"73{genuine.address[2:]}"
     return_its_code = f"{address}3b805f5f{address}3c5ff3"
-    creation = {"from": issuer.address, "data": f"0x{event}{one_in_slot_2}{return_its_code}"}
-    sent = chain.provider.make_request("eth_sendTransaction", [creation])
+    forgery = {"from": issuer.address, "data": f"0x{event}{one_in_slot_2}{return_its_code}"}
+    sent = chain.provider.make_request("eth_sendTransaction", [forgery])
     forged = instance("Facility", chain.provider.get_receipt(sent).contract_address)
     assert (forged.code, forged.totalSupply()) == (genuine.code, 1)
 
-    with pytest.raises(DeploymentError, match="is not a Facility"):
+    with pytest.raises(Conflict, match="is not a Facility"):
         require_genuine_facility(record, forged, vehicle, cluster_id)

@@ -1,0 +1,348 @@
+"""`rackstream offering`."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.offerings.payment_options import WantedPayment, payment_options
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.chain.signer import Sent
+    from rackstream.features.clusters.reader.blocks import BlockReader
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+offering: Final = Noun("offering", "Sell and buy a cluster’s shares before its GPUs are bought.")
+
+_file_option: Final = click.option(
+    "--file",
+    "path",
+    type=InputFile(),
+    required=True,
+    help="The cluster and its offering, in TOML or JSON: see docs/raise.md.",
+)
+
+
+@offering.reads("list")
+async def list_offerings(run: Run) -> None:
+    """List all offerings with price, progress and state."""
+    from rackstream.chain.plan import NEXT_BLOCK
+    from rackstream.errors import ChainError
+    from rackstream.features.clusters.reader.figures import cluster_page
+    from rackstream.features.offerings.messages import OfferingPage
+    from rackstream.features.offerings.reader.offerings import OfferingReader
+    from rackstream.features.offerings.schemas import offerings_answer
+    from rackstream.features.offerings.tables import offerings_table
+
+    chain, now = await _newest_block(run), await run.platform.now()
+    reader = OfferingReader(run.platform.client, run.platform.deployment)
+    offered, pages = await reader.offered(chain.block.number), []
+    for cluster_id in offered:
+        try:
+            if found := await reader.read(cluster_id, NEXT_BLOCK):
+                pages.append(OfferingPage(found, await cluster_page(chain, cluster_id), now))
+        except ChainError as error:
+            # A sponsor's broken Vehicle must not hide the other offerings.
+            run.warn(f"Cluster {cluster_id} is left out: {error.message}")
+    run.show(
+        offerings_answer(chain.block, len(offered), None, pages),
+        offerings_table(pages) if pages else "No shares are offered.",
+    )
+
+
+@offering.reads("view")
+@cluster_argument
+async def view(run: Run, cluster_id: int) -> None:
+    """Show an offering’s terms, and where the investors’ money is."""
+    from rackstream.features.clusters.reader.figures import cluster_page
+    from rackstream.features.offerings.messages import OfferingPage
+    from rackstream.features.offerings.reader.terms import describe_terms, read_offering
+    from rackstream.features.offerings.schemas import offering_answer
+    from rackstream.features.offerings.tables import facts_table, money_table
+
+    found, chain = await read_offering(run.platform, cluster_id), await _newest_block(run)
+    page = OfferingPage(found, await cluster_page(chain, cluster_id), await run.platform.now())
+    terms = await describe_terms(run.platform, found)
+    run.show(offering_answer(chain.block, page), facts_table(page, terms), money_table(page))
+
+
+@offering.sends("subscribe", signer="the account that pays")
+@cluster_argument
+@click.option(
+    "--shares", type=click.IntRange(1, 2**48 - 1), required=True, help="Number of whole shares."
+)
+@click.option(
+    "--investor", type=Wallet(), help="Gets the shares, and any refund. Default: the payer."
+)
+@click.option(
+    "--in-all",
+    is_flag=True,
+    help="--shares includes the investor’s earlier subscriptions. Only the rest is paid for.",
+)
+@again_option
+async def subscribe(
+    run: Run, cluster_id: int, shares: int, investor: Address | None, in_all: bool, again: bool
+) -> None:
+    """Pay for shares of an offered cluster.
+
+    The money stays in escrow until the shares are sold and the hardware is ordered. A refusal names
+    the holding rule and what would pass. It costs nothing.
+    """
+    from rackstream.features.offerings import plans
+    from rackstream.features.offerings.reader.terms import describe_terms, read_offering
+    from rackstream.formatting import counted, price
+
+    platform = run.platform
+    found = await read_offering(platform, cluster_id)
+    plan = await plans.subscribe(platform, run.address, cluster_id, shares, investor, in_all=in_all)
+    heading = f"{await (await platform.share(cluster_id)).name()} (cluster {cluster_id}) offers:"
+    terms = [heading, *await describe_terms(platform, found), *plan.terms]
+    sent = await run.send(replace(plan, terms=terms), again=again)
+    for event in sent.events(platform.contract("Offering"), "SharesSubscribed"):
+        count, who = event.fields["shares"], event.fields["investor"]
+        paid = count * found.terms.price_usd6
+        text = f"{price(paid)} paid for {counted(count, 'share')} of {who}"
+        run.say(text, investor=who, shares=count, paidUsd6=paid)
+
+
+@offering.sends("unsubscribe", signer="the investor")
+@cluster_argument
+async def unsubscribe(run: Run, cluster_id: int) -> None:
+    """Cancel your subscription and get the whole price back.
+
+    This is possible until two days before subscriptions close.
+    """
+    from rackstream.features.offerings import plans
+    from rackstream.formatting import counted, price
+
+    sent = await run.send(await plans.unsubscribe(run.platform, run.address, cluster_id))
+    contract = plans.offering_of(run.platform, cluster_id)
+    shares = sent.events(contract, "SubscriptionWithdrawn")[0].fields["shares"]
+    paid = shares * (await contract.terms_of(cluster_id)).price_usd6
+    text = f"subscription to {counted(shares, 'share')} cancelled, {price(paid)} paid back"
+    run.say(text, shares=shares, refundedUsd6=paid)
+
+
+@offering.sends("refund", signer="anybody")
+@cluster_argument
+@click.option("--investor", type=Wallet(), help="The investor to pay. Default: the signer.")
+@click.option("--all", "everybody", is_flag=True, help="Pay every investor to whom money is due.")
+async def refund(run: Run, cluster_id: int, investor: Address | None, everybody: bool) -> None:
+    """Pay investors what an offering owes them.
+
+    It owes the price of shares that were not issued. If it failed, or not all hardware was
+    delivered, it also owes the money that the supplier did not get.
+    """
+    from rackstream.chain.signer import StepsFailed
+    from rackstream.features.offerings import plans
+
+    if everybody and investor is not None:
+        raise click.UsageError("--all and --investor exclude each other")
+    if everybody:
+        plan = await plans.refund_all(run.platform, run.address, cluster_id)
+    else:
+        plan = await plans.refund(run.platform, run.address, cluster_id, investor)
+    try:
+        _say_refunds(run, await run.send(plan))
+    except StepsFailed as failed:
+        _say_refunds(run, failed.sent)
+        raise
+
+
+@offering.sends("create", signer="the registrar", deploys=True, check="sources")
+@_file_option
+@click.option(
+    "--sponsor",
+    type=Wallet(),
+    help="Fixes the terms. Default: the cluster’s sponsor; for a new cluster, the signer.",
+)
+@click.option(
+    "--trustee",
+    type=Wallet(),
+    help="Acts for the holders. Default: the cluster’s trustee; for a new cluster, the signer.",
+)
+async def create(run: Run, path: Path, sponsor: Address | None, trustee: Address | None) -> None:
+    """Register a cluster whose shares are to be offered; later, open it for subscriptions.
+
+    The first run deploys the cluster’s Vehicle, registers the cluster and its share, and appoints
+    the trustee. After the sponsor’s `finalize`, the second run compares the terms with the file and
+    opens the funding.
+    """
+    from rackstream.features.clusters import cluster_file
+    from rackstream.features.offerings import creation
+
+    cluster = cluster_file.read(path)
+    for warning in cluster.warnings():
+        run.warn(f"warning: {warning}")
+    arguments = run.platform, run.address, cluster, sponsor, trustee
+    sent = await run.send(partial(creation.create, *arguments, deployer=_deployer(run)))
+    offered = await creation.find_offered(run.platform, cluster, sponsor)
+    assert offered is not None
+    cluster_id, vehicle = offered.cluster_id, offered.vehicle.address
+    run.say(f"cluster {cluster_id}: Vehicle {vehicle}", clusterId=cluster_id, vehicle=vehicle)
+    if not sent:
+        run.say("nothing was left to do")
+    if not offered.is_final:
+        run.say(
+            "Next, the sponsor fixes the terms. Then run this command again.\n  `rackstream"
+            f" offering finalize {cluster_id} --file {shlex.quote(str(path))}`"
+        )
+    elif sent:
+        run.say(f"The funding is open: `rackstream offering view {cluster_id}`")
+
+
+@offering.sends("finalize", signer="the sponsor", deploys=True)
+@cluster_argument
+@_file_option
+async def finalize(run: Run, cluster_id: int, path: Path) -> None:
+    """Fix the terms of an offering for good.
+
+    This also deploys the file’s loans with their highest terms. They stay closed until sponsor and
+    trustee open them.
+    """
+    from rackstream.features.clusters import cluster_file
+    from rackstream.features.offerings import creation
+
+    arguments = run.platform, run.address, cluster_id, cluster_file.read(path)
+    if await run.send(partial(creation.finalize, *arguments, deployer=_deployer(run))):
+        run.say(
+            "The terms are fixed. Next, the registrar opens the funding.\n  `rackstream offering"
+            f" create --file {shlex.quote(str(path))} --sponsor {run.address}`",
+            clusterId=cluster_id,
+        )
+
+
+@offering.sends("cancel", signer="the sponsor or the trustee")
+@cluster_argument
+async def cancel(run: Run, cluster_id: int) -> None:
+    """Cancel an offering for good, so that investors get their money back.
+
+    This is possible until the supplier is paid or the cluster is live.
+    """
+    from rackstream.features.offerings import plans
+
+    await run.send(await plans.cancel(run.platform, run.address, cluster_id))
+    run.say(
+        "The offering is cancelled. Investors get their money back with `rackstream offering"
+        f" refund {cluster_id} --all`",
+        clusterId=cluster_id,
+    )
+
+
+@offering.sends("allot", signer="anybody")
+@cluster_argument
+async def allot(run: Run, cluster_id: int) -> None:
+    """Issue the shares to the investors who paid for them.
+
+    This is possible in the week after subscriptions close. Run it again for an investor whom a
+    holding rule refused, once the cause is removed.
+    """
+    from rackstream.chain.plan import NEXT_BLOCK
+    from rackstream.features.offerings import plans
+    from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
+    from rackstream.features.shares.contract import HoldingRefusal
+    from rackstream.formatting import counted
+
+    sent = await run.send(await plans.allot(run.platform, run.address, cluster_id))
+    contract, issued, refused = plans.offering_of(run.platform, cluster_id), [], []
+    for event in sent.events(contract, "SharesAllotted", "AllotmentRefused"):
+        fields, investor = event.fields, event.fields["investor"]
+        if event.name == "SharesAllotted":
+            issued.append({"investor": investor, "shares": fields["shares"]})
+            run.say(f"{counted(fields['shares'], 'share')} issued to {investor}")
+        else:
+            shares = (await contract.subscription_of(cluster_id, investor)).shares
+            rule = holding_rule(
+                HoldingRefusal(fields["refusal"]), fields["limit"], investor, shares
+            )
+            refused.append({"investor": investor, "reason": rule})
+            run.say(f"refused: {rule}")
+    state = await contract.state_of(cluster_id, block=NEXT_BLOCK)
+    text = f"The offering is {STATE_WORDS[state]}."
+    run.say(text, state=state.name.lower(), issued=issued, refused=refused)
+
+
+@offering.sends("pay-supplier", signer="anybody")
+@cluster_argument
+@click.option("--pay-old-payee", is_flag=True, help="Pay although the payee is being replaced.")
+async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
+    """Pay the supplier what is due from the escrow.
+
+    One part is due when the shares are sold, the rest as GPUs pass the acceptance test. If a test
+    has ended, this command evaluates it first. A test that would fail gets another day.
+    """
+    from rackstream.features.offerings import plans
+    from rackstream.features.offerings.reader.terms import read_offering
+    from rackstream.features.offerings.reader.vehicles import vehicle_of
+    from rackstream.formatting import price
+
+    platform, paid = run.platform, 0
+    arguments = platform, run.address, cluster_id
+    test = await plans.evaluate_test(*arguments, pay_old_payee=pay_old_payee)
+    tested = await run.send(test)
+    for event in tested.events(await vehicle_of(platform, cluster_id), "HardwareTested"):
+        passed = event.fields["passed"]
+        result = "passed" if passed else "failed; the next one has begun"
+        run.say(f"acceptance test: {result}", hasPassed=passed)
+    found = await read_offering(platform, cluster_id)
+    # With no test to report and nothing due, the contract's refusal gives the reason.
+    if found.releasable_usd6 or not (test.steps or test.note):
+        sent = await run.send(await plans.pay_supplier(*arguments, pay_old_payee=pay_old_payee))
+        paid = sent.events(platform.contract("Offering"), "MoneyReleased")[0].fields["amountUsd6"]
+    accepted, planned = found.totals.accepted_gpus, found.totals.planned_gpus
+    run.say(f"accepted: {accepted:,} of {planned:,} GPUs", acceptedGpus=accepted)
+    run.say(f"{price(paid)} paid to {found.terms.payee}", paidUsd6=paid, payee=found.terms.payee)
+
+
+@offering.sends("return-funds", signer="the account that pays; usually the supplier")
+@cluster_argument
+@payment_options("give back")
+async def return_funds(run: Run, cluster_id: int, amount: int | None, total: int | None) -> None:
+    """Give back money that an offering paid for hardware, such as for a cancelled order.
+
+    The investors get it with `refund` once the offering has failed or its delivery date has passed.
+    Until then, sponsor and trustee can have it paid to another supplier.
+    """
+    from rackstream.features.offerings import plans
+    from rackstream.formatting import price
+
+    wanted = WantedPayment(amount, total)
+    returned = await plans.returned_by(run.platform, cluster_id, run.address)
+    if rest := wanted.rest(run, returned, "given {} back to this offering"):
+        await run.send(await plans.return_funds(run.platform, run.address, cluster_id, rest))
+        totals = await plans.offering_of(run.platform, cluster_id).totals_of(cluster_id)
+        kept = totals.released_usd6 - totals.returned_usd6
+        text = f"{price(rest)} given back; the supplier keeps {price(kept)}"
+        run.say(text, returnedUsd6=rest, keptUsd6=kept)
+
+
+async def _newest_block(run: Run) -> BlockReader:
+    from rackstream.features.clusters.reader.blocks import ChainReader
+
+    platform = run.platform
+    return await ChainReader(
+        platform.client, platform.deployment, depth=0, cache_seconds=0
+    ).latest()
+
+
+def _deployer(run: Run) -> Address | None:
+    alias = run.mode.deployer
+    return None if alias is None else run.connection.find_signer(alias).address
+
+
+def _say_refunds(run: Run, sent: Sent) -> None:
+    from rackstream.formatting import price
+
+    refunds = []
+    for event in sent.events(run.platform.contract("Offering"), "InvestorRefunded"):
+        refunds.append({name: event.fields[name] for name in ("investor", "payee", "amountUsd6")})
+        text = f"{price(event.fields['amountUsd6'])} paid to {event.fields['payee']}"
+        run.say(text, refunds=refunds)

@@ -1,0 +1,27 @@
+"""Finds a cluster's Vehicle: the contract that holds the issuer's power and limits its use."""
+
+from __future__ import annotations
+
+from rackstream.chain.platform import Platform
+from rackstream.errors import NotFound
+from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.features.offerings.contract import Vehicle
+
+
+class NoVehicle(NotFound):
+    """The cluster's issuer is not a Vehicle, so its shares are not offered."""
+
+    def __init__(self, cluster_id: int, issuer: str) -> None:
+        super().__init__(
+            f"cluster {cluster_id} has no Vehicle: its issuer {issuer} issues the shares itself."
+            " A cluster whose shares are to be offered begins with `rackstream offering create`",
+            value=cluster_id,
+        )
+
+
+async def vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
+    """The cluster's Vehicle. Raises UnknownCluster, NoVehicle."""
+    vehicle = await find_vehicle(platform, cluster_id)
+    if vehicle is None:
+        raise NoVehicle(cluster_id, await platform.registry.read("issuerOf", cluster_id))
+    return Vehicle(platform.client, vehicle.address)

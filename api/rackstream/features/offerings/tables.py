@@ -1,0 +1,68 @@
+"""Offerings as tables, for the terminal and the console."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rich.markup import escape
+from rich.table import Table
+
+from rackstream.features.offerings.messages import STATE_WORDS, OfferingPage
+from rackstream.formatting import counted, price, utc
+from rackstream.kit.cli.tables import numbers, table_of
+
+
+def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
+    table = table_of("Offerings", "cluster", "share", "state", "closes")
+    numbers(table, "price", "subscribed", "needed", "at most")
+    for offering in offerings:
+        terms = offering.reading.terms
+        table.add_row(
+            str(offering.reading.cluster_id),
+            escape(offering.cluster.name),
+            _state(offering),
+            utc(terms.closes_at),
+            price(terms.price_usd6),
+            f"{offering.reading.totals.subscribed_shares:,}",
+            f"{terms.soft_cap_shares:,}",
+            f"{terms.hard_cap_shares:,}",
+        )
+    return table
+
+
+def facts_table(offering: OfferingPage, terms: Sequence[str]) -> Table:
+    totals = offering.reading.totals
+    title = f"Offering of cluster {offering.reading.cluster_id}: {escape(offering.cluster.name)}"
+    table = table_of(title, "property", "value")
+    for row in (
+        ("state", _state(offering)),
+        ("terms", "\n".join(terms)),
+        (
+            "subscribed",
+            f"{totals.subscribed_shares:,} by {counted(totals.subscribers, 'investor')}",
+        ),
+        ("issued", f"{totals.issued_shares:,}"),
+        ("GPUs accepted", f"{totals.accepted_gpus:,} of {totals.planned_gpus:,}"),
+        ("Vehicle", totals.vehicle),
+    ):
+        table.add_row(*row)
+    return table
+
+
+def money_table(offering: OfferingPage) -> Table:
+    totals = offering.reading.totals
+    table = table_of("Investors’ money", "place")
+    numbers(table, "dollars")
+    for name, usd6 in (
+        ("paid in", offering.usd6(totals.subscribed_shares)),
+        ("paid to the payee", totals.released_usd6),
+        ("given back by the payee", totals.returned_usd6),
+        ("refunded to investors", totals.refunded_usd6),
+        ("held for the investors", totals.escrow_usd6),
+    ):
+        table.add_row(name, price(usd6))
+    return table
+
+
+def _state(offering: OfferingPage) -> str:
+    return "not open yet" if offering.awaits_funding else STATE_WORDS[offering.reading.state]

@@ -1,0 +1,187 @@
+"""From a sponsor's file to an offering that is open for subscriptions."""
+
+import json
+import shutil
+from dataclasses import astuple, replace
+from types import SimpleNamespace
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.chain.views import ClusterStatus
+from rackstream.deployment.financing_contracts import deploy_vehicle
+from rackstream.deployment.record import Record
+from rackstream.errors import ConfigurationError, Conflict, InvalidInput, RackstreamError
+from rackstream.features.offerings import creation
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.offerings.reader.terms import read_offering
+from rackstream.features.platform.reader import members_of
+from rackstream.kit.cli.failures import describe_error
+from tests.support.commands import Terminal, alias_of
+from tests.support.scenario import SHARE, USD
+
+
+@pytest.fixture
+def copied(record, offered, tmp_path):
+    """A test's own record, for the shares that it deploys."""
+    shutil.copy(record.path, tmp_path)
+    return Record(tmp_path)
+
+
+@pytest.fixture
+def second(path):
+    """The file of an equal rack with another name."""
+    other = path.with_name("second.toml")
+    other.write_text(path.read_text().replace('"Raised"', '"Raised 2"'))
+    return other
+
+
+def found(record, cluster):
+    return record.read(lambda platform: creation.find_offered(platform, cluster))
+
+
+def trustees(record, cluster_id):
+    return record.read(lambda platform: members_of(platform, roles.over(roles.TRUSTEE, cluster_id)))
+
+
+def status(record, cluster_id):
+    return record.system().registry.cluster(cluster_id).status
+
+
+def test_create__file_of_the_sponsor__fixes_its_terms_and_loans(record, cluster, offered, issuer):
+    async def read(platform):
+        vehicle = (await creation.find_offered(platform, cluster)).vehicle
+        offering = await read_offering(platform, offered)
+        return offering, await vehicle.sponsor(), await vehicle.facilities()
+
+    offering, sponsor, facilities = record.read(read)
+
+    assert offering.state is OfferingState.OPEN
+    assert astuple(offering.terms) == astuple(cluster.offering.sale)
+    assert (sponsor, len(facilities)) == (issuer.address, 2)
+
+
+def test_offer__repeated_without_the_parties__continues_the_second_rack(
+    copied, second, issuer, trustee, keeper, registrar
+):
+    terminal, offer = Terminal(copied.directory), f"offer --file {second}"
+    constitute = f"constitute --file {second} --cluster"
+
+    first = terminal.old(
+        f"{offer} --sponsor {issuer.address} --trustee {keeper.address}", registrar
+    )
+
+    vehicle = first.stdout.splitlines()[0]
+    assert vehicle.startswith("cluster 2: Vehicle 0x")
+    assert f"`rackstream offering finalize 2 --file {second}" in first.stdout
+    assert "nothing was left to do" in terminal.old(offer, registrar).stdout
+    assert "no terms yet" in terminal.refused("offering view 2")
+    refusal = terminal.refused(f"offering finalize 2 --file {second}", registrar)
+    assert f"the sponsor is {issuer.address}" in refusal
+    assert terminal.old(f"{constitute} 2", issuer, answer="n").exit_code == 1
+    assert "The terms are fixed" in terminal.old(f"{constitute} 2", issuer).stdout
+    assert "fixed before" in terminal.ok(f"offering finalize 2 --file {second}", issuer)
+    assert "not open yet" in terminal.ok("offering list")
+    last = terminal.json(f"offering create --file {second}", registrar)
+    assert f"cluster {last['clusterId']}: Vehicle {last['vehicle']}" == vehicle
+    assert [step["text"] for step in last["steps"]] == ["Open cluster 2 for subscriptions."]
+    assert (trustees(copied, 1), trustees(copied, 2)) == ([trustee.address], [keeper.address])
+
+
+def test_create__for_a_safe__deploys_each_contract_once(copied, second, issuer, registrar, keeper):
+    terminal, nonce = Terminal(copied.directory), keeper.nonce
+
+    def execute(line, safe):
+        """Send the handed-over steps as the Safe would, until none are left."""
+        line += f" --from {safe.address} --deployer {alias_of(keeper)} --yes --json"
+        for _ in range(6):
+            terminal.ok(line)
+            steps = json.loads(terminal.ok(line))["steps"]
+            if not steps:
+                return
+            for step in steps:
+                safe.transfer(step["to"], 0, data=step["data"])
+        pytest.fail("the command does not finish")
+
+    execute(f"offering create --file {second} --sponsor {issuer.address}", registrar)
+    execute(f"offering finalize 2 --file {second}", issuer)
+    execute(f"offering create --file {second}", registrar)
+
+    assert status(copied, 2) == ClusterStatus.FUNDING
+    assert keeper.nonce - nonce == len(["Vehicle", "share", "loan 1", "loan 2"])
+
+
+def test_create__other_terms_than_the_sponsor_fixed__leaves_the_funding_closed(
+    copied, cluster, issuer, registrar
+):
+    cluster, plan = replace(cluster, authorised_shares=1_900 * SHARE), cluster.offering
+    copied.send(registrar, creation.create, cluster, issuer.address)
+    dearer = replace(plan, sale=replace(plan.sale, price_usd6=101 * USD), loans=plan.loans[:1])
+    with pytest.raises(Conflict, match=r"describe cluster 2: .* name or symbol"):
+        copied.send(issuer, creation.finalize, 2, replace(cluster, name="Other"))
+    copied.send(issuer, creation.finalize, 2, replace(cluster, offering=dearer))
+
+    with pytest.raises(Conflict, match="than this file's: priceUsd6, loans"):
+        copied.send(registrar, creation.create, cluster)
+
+    assert status(copied, 2) == ClusterStatus.PROPOSED
+    copied.send(registrar, creation.create, replace(cluster, offering=dearer))
+    assert status(copied, 2) == ClusterStatus.FUNDING
+
+
+def test_create__date_that_has_passed_or_no_offering__is_refused(copied, cluster, registrar):
+    terms = replace(cluster.offering.sale, closes_at=int(chain.pending_timestamp) - 1)
+    late = replace(cluster, offering=replace(cluster.offering, sale=terms), name="Late")
+    before = chain.blocks.height
+
+    with pytest.raises(InvalidInput, match="closesAt is"):
+        copied.send(registrar, creation.create, late)
+    with pytest.raises(ConfigurationError, match=r"no section \[offering\]"):
+        copied.send(registrar, creation.create, replace(cluster, offering=None))
+
+    assert chain.blocks.height == before
+
+
+def test_create__wrong_signer_or_file__deploys_nothing(copied, cluster, registrar, keeper):
+    other = replace(cluster, name="Other")
+    before = chain.blocks.height
+
+    for file, signer, words in (
+        (other, keeper, "registrar"),
+        (replace(other, authorised_shares=2**63), registrar, "authorisedShares is"),
+        (replace(other, gpus=SimpleNamespace(cluster_id=99)), registrar, "is for cluster 99"),
+    ):
+        with pytest.raises(RackstreamError) as refused:
+            copied.send(signer, creation.create, file)
+        assert words in describe_error(refused.value)
+        assert chain.blocks.height == before
+
+
+def test_create__interrupted_after_the_vehicle__uses_it(copied, cluster, issuer, registrar):
+    left = deploy_vehicle(copied.system(), issuer, registrar)
+    deploy_vehicle(copied.system(), registrar, registrar)
+    other, third = replace(cluster, name="Other"), replace(cluster, name="Third")
+
+    copied.send(registrar, creation.create, other, issuer.address)
+    copied.send(registrar, creation.create, third, issuer.address)
+
+    assert found(copied, other).vehicle.address == left.address
+    assert found(copied, third).vehicle.address != left.address
+
+
+def test_create__open_cluster_with_other_terms_or_trustee__is_refused_unchanged(
+    record, offered, cluster, trustee, keeper, registrar
+):
+    plan = cluster.offering
+    cheaper = replace(plan, sale=replace(plan.sale, price_usd6=USD))
+    stricter = replace(plan, charter=replace(plan.charter, max_holders=5))
+    before = chain.blocks.height
+
+    for other, words in ((cheaper, "priceUsd6"), (stricter, "operator, transfer agent, limits")):
+        with pytest.raises(Conflict, match=f"other terms than this file's: {words}"):
+            record.send(registrar, creation.create, replace(cluster, offering=other))
+    with pytest.raises(Conflict, match=f"is {trustee.address}, not {keeper.address}"):
+        record.send(registrar, creation.create, cluster, None, keeper.address)
+
+    assert chain.blocks.height == before

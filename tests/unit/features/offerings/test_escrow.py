@@ -1,0 +1,311 @@
+"""Money enters an offering's escrow, and leaves it to the supplier or back to the investors."""
+
+import io
+
+import pytest
+from ape import chain
+from rich.console import Console
+
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.deployment.system import instance
+from rackstream.features.clusters import plans as cluster_plans
+from rackstream.features.clusters import spec_changes
+from rackstream.features.clusters.reader.registry import late_test_warning
+from rackstream.features.offerings import plans
+from rackstream.formatting import utc
+from tests.support.oracle import Figures, ReporterGroup, let_name_reporters, reporter_keys
+from tests.support.raising import DAY
+from tests.support.scenario import EPOCH_SECONDS, USD, travel_to, travel_to_epoch
+
+pytestmark = pytest.mark.usefixtures("offered")
+
+WHOLE = 2**64 - 1
+"""A freeze of all shares and their income."""
+
+
+@pytest.fixture(scope="module")
+def subscribe(scenario, record, offered, holder, other_holder):
+    scenario.attest(holder, other_holder)
+
+    def pay(investor, shares):
+        scenario.give_usd(investor, shares * 100 * USD)
+        record.send(investor, plans.subscribe, offered, shares)
+
+    return pay
+
+
+@pytest.fixture(scope="module")
+def sale(cluster):
+    return cluster.offering.sale
+
+
+@pytest.fixture
+def sold(subscribe, record, sale, holder, keeper):
+    subscribe(holder, 900)
+    travel_to(sale.closes_at)
+    record.send(keeper, plans.allot, 1)
+
+
+def register_gpus(record, trustee):
+    """Returns the epoch from which the serial numbers are in force."""
+    change = record.read(lambda on: spec_changes.prepare(on, 1, {"gpuSetRoot": b"\x11" * 32}))
+    record.send(trustee, cluster_plans.schedule_spec, change)
+    return change.from_epoch
+
+
+def measure(group, hours):
+    for figures in hours:
+        epoch = int(group.oracle.nextEpoch(1))
+        end = (epoch + 1) * EPOCH_SECONDS
+        group.post_at(max(int(chain.pending_timestamp), end), group.report(epoch, figures))
+
+
+def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
+    subscribe, scenario, terminal, holder, customer, newcomer
+):
+    scenario.attest(customer, country=408)
+
+    for investor, shares, words in (
+        (newcomer, 10, "is not admitted as an investor"),
+        (holder, 9, "must hold at least 10: 10 or more in all would pass"),
+        (holder, 901, "at most 900 in all wallets: up to 900 in all would pass"),
+        (customer, 10, "country 408 (ISO 3166-1), which this share excludes"),
+        (holder, 1_501, "1,500 shares are left"),
+        (holder, 10, "10 shares cost $1,000.00, and this address has $0.00"),
+    ):
+        assert words in terminal.refused(f"offering subscribe 1 --shares {shares}", investor)
+
+
+def test_subscribe__repeated__pays_again_only_if_told_to(subscribe, scenario, terminal, holder):
+    scenario.give_usd(holder, 6_000 * USD)
+    line = "offering subscribe 1 --shares"
+
+    first = terminal.run(f"{line} 20", holder)
+
+    assert f"$2,000.00 paid for 20 shares of {holder.address}" in first.stdout
+    terms, _ = first.stderr.split("Sign?")
+    assert "nobody can sell or transfer shares until the cluster is live" in terms
+    assert "retail investors cannot sell or transfer before 2031-01-01" in terms
+    assert "loan 1, repaid before the holders earn" in terms
+    assert "already subscribed to 20 shares" in terminal.refused(f"{line} 20 --yes", holder)
+    assert terminal.json(f"{line} 20 --again", holder)["paidUsd6"] == str(2_000 * USD)
+    for shares in (50, 50, 20):
+        terminal.ok(f"{line} {shares} --in-all", holder)
+        assert scenario.system.offering.subscriptionOf(1, holder).shares == 50
+
+
+def test_subscribe__old_spelling__asks_only_before_it_pays_again(
+    subscribe, scenario, terminal, holder, keeper
+):
+    scenario.give_usd(keeper, 4_000 * USD)
+    line = f"subscribe --cluster 1 --shares 20 --investor {holder.address}"
+
+    first, second = (terminal.old(line, keeper, answer="n") for _ in range(2))
+
+    assert (first.exit_code, second.exit_code) == (0, 1)
+    assert f"go to {holder.address}, not to the account that pays" in first.stderr
+    assert "has already subscribed to 20 shares" in second.stdout
+    assert scenario.system.offering.subscriptionOf(1, holder).shares == 20
+    terminal.old(f"{line} --yes", keeper, answer="n")
+    assert scenario.system.offering.subscriptionOf(1, holder).shares == 40
+
+
+def test_unsubscribe__until_two_days_before_the_end__pays_everything_back(
+    subscribe, record, terminal, sale, holder
+):
+    subscribe(holder, 20)
+
+    said = terminal.old("withdraw --cluster 1", holder).stdout
+
+    assert said == "subscription to 20 shares cancelled, $2,000.00 paid back\n"
+    assert record.system().stablecoin.balanceOf(holder) == 2_000 * USD
+    refusal = terminal.refused("offering unsubscribe 1", holder)
+    assert f"{holder.address} has no subscription" in refusal
+    subscribe(holder, 20)
+    travel_to(sale.closes_at - 2 * DAY)
+    assert "could be withdrawn until" in terminal.refused("offering unsubscribe 1", holder)
+
+
+def test_cancel__by_the_sponsor__refunds_everybody(subscribe, terminal, holder, issuer, keeper):
+    subscribe(holder, 20)
+    assert "Only the sponsor or the trustee" in terminal.refused("offering cancel 1", keeper)
+
+    assert "is cancelled" in terminal.old("cancel --cluster 1", issuer).stdout
+
+    said = terminal.old("refund --cluster 1 --all", keeper).stdout
+    assert said == f"$2,000.00 paid to {holder.address}\n"
+    refusal = terminal.refused("offering cancel 1", issuer)
+    assert "failed; subscribers get their money back" in refusal
+
+
+def test_refund__too_few_shares_sold__everybody_gets_everything(
+    subscribe, record, terminal, sale, holder, other_holder, keeper, accounts
+):
+    subscribe(holder, 700)
+    subscribe(other_holder, 49)
+    one_investor = f"offering refund 1 --investor {holder.address}"
+    assert "nothing to refund" in terminal.refused(one_investor, keeper)
+    travel_to(sale.closes_at)
+    enforcement, transfer_agent = record.system().enforcement, accounts[6]
+    enforcement.freeze(1, holder, WHOLE, b"\1" * 32, sender=transfer_agent)
+
+    result = terminal.run("offering refund 1 --all", keeper)
+
+    assert result.exit_code == 1
+    assert f"{holder.address} is frozen by a legal order" in result.stderr
+    assert f"$4,900.00 paid to {other_holder.address}" in result.stdout
+    enforcement.unfreeze(1, holder, 0, sender=transfer_agent)
+    assert terminal.json(one_investor, keeper)["refunds"] == [
+        {"investor": holder.address, "payee": holder.address, "amountUsd6": str(70_000 * USD)}
+    ]
+    assert "nobody is owed money" in terminal.ok("offering refund 1 --all", keeper)
+    assert terminal.json("offering view 1")["escrowUsd6"] == "0"
+    assert "failed; subscribers get their money back" in terminal.refused("offering allot 1")
+
+
+def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder):
+    result = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
+
+    assert result.exit_code == 2
+    assert "--all and --investor exclude each other" in result.stderr
+
+
+def test_allot__investor_lost_the_admission__is_skipped_and_refunded(
+    subscribe, record, terminal, sale, holder, other_holder, compliance
+):
+    subscribe(holder, 900)
+    subscribe(other_holder, 100)
+    assert "not possible until subscriptions close" in terminal.refused("offering allot 1")
+    travel_to(sale.closes_at)
+    record.system().identity.revokeWallet(other_holder, sender=compliance)
+
+    allotment = terminal.json("offering allot 1")
+
+    assert allotment["issued"] == [{"investor": holder.address, "shares": 900}]
+    assert [refused["investor"] for refused in allotment["refused"]] == [other_holder.address]
+    said = terminal.old("allot --cluster 1").stdout
+    assert f"refused: {other_holder.address} is not admitted" in said
+    travel_to(sale.closes_at + 7 * DAY)
+    assert "$10,000.00 paid to" in terminal.ok("offering refund 1", other_holder)
+
+
+def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
+    sold, record, terminal, sale, admin, oracle_admin, trustee, keeper
+):
+    system, pay = record.system(), "offering pay-supplier 1"
+    go_live = "cluster go-live 1 --certificate note"
+
+    said = terminal.old("pay_supplier --cluster 1").stdout
+
+    assert said == f"accepted: 0 of 8 GPUs\n$45,000.00 paid to {sale.payee}\n"
+    assert "Nothing is due to the supplier" in terminal.refused(pay)
+    assert "serial numbers are not registered" in terminal.refused(go_live, trustee)
+    travel_to_epoch(register_gpus(record, trustee))
+    assert record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
+    assert not record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
+    assert record.read(lambda platform: late_test_warning(platform, 1)) is None
+
+    let_name_reporters(system, oracle_admin, admin)
+    keys = tuple(reporter_keys(1))
+    system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    group = ReporterGroup(system.oracle, keys, keeper)
+    measure(group, [Figures(1, available=0, busy=0, billable=0)] * 2)
+    waiting = terminal.json(pay)
+    assert (waiting["paidUsd6"], waiting["steps"]) == ("0", [])
+    assert "would fail now" in waiting["messages"][0]
+    travel_to(int(chain.pending_timestamp) + DAY)
+    failed = terminal.json(pay)
+    assert (failed["paidUsd6"], failed["hasPassed"]) == ("0", False)
+    measure(group, [Figures(1)] * 2)
+
+    last = terminal.json(pay)
+    assert (last["paidUsd6"], last["hasPassed"]) == (str(45_000 * USD), True)
+    assert last["acceptedGpus"] == 8
+    assert system.stablecoin.balanceOf(sale.payee) == 90_000 * USD
+    assert system.offering.totalsOf(1).escrowUsd6 == 0
+
+
+def test_pay_supplier__payee_is_being_replaced__needs_the_flag(
+    sold, record, terminal, sale, issuer, trustee, customer
+):
+    offering = record.system().offering
+    vehicle = instance("Vehicle", offering.totalsOf(1).vehicle)
+    change = offering.changePayee.encode_input(1, customer)
+    for office in (issuer, trustee):
+        vehicle.consent(offering, change, True, sender=office)
+
+    assert f"being replaced by {customer.address}" in terminal.refused("offering pay-supplier 1")
+    assert f"paid to {sale.payee}" in terminal.ok("offering pay-supplier 1 --pay-old-payee")
+
+
+def test_return_funds__repeated__reaches_the_investor_once(
+    sold, record, terminal, sale, holder, accounts
+):
+    supplier, line = accounts[sale.payee], "offering return-funds 1"
+    record.send(supplier, plans.pay_supplier, 1)
+    assert "the supplier has $45,000.00" in terminal.refused(f"{line} --amount 45001", supplier)
+    for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
+        assert terminal.run(f"{line} {options}", supplier).exit_code == 2
+
+    said = terminal.old("give_back --cluster 1 --total 500", supplier).stdout
+
+    assert "$500.00 given back; the supplier keeps $44,500.00" in said
+    assert "nothing sent" in terminal.ok(f"{line} --total 500", supplier)
+    travel_to(sale.deliver_by)
+    assert record.system().offering.refundableUsd6(1, holder) == (45_000 + 500) * USD
+
+
+def test_late_test_warning__live_in_the_last_hours__names_the_date_to_postpone(
+    sold, record, sale, trustee
+):
+    register_gpus(record, trustee)
+    travel_to(sale.deliver_by - 2 * EPOCH_SECONDS)
+    record.send(trustee, cluster_plans.go_live, 1, b"\x33" * 32)
+
+    warning = record.read(lambda platform: late_test_warning(platform, 1))
+
+    assert f"accepted by {utc(sale.deliver_by)}" in warning
+
+
+def test_borrow__before_acceptance__needs_the_flag(terminal, sale, issuer, keeper):
+    line = (
+        "borrow --cluster 1 --loan 1 --principal 1000 --rate-bps 100 --periods 12 --yes"
+        f" --lend-until {utc(sale.deliver_by)[:10]}"
+        f" --payee {keeper.address} --agent {keeper.address}"
+    )
+    before = chain.blocks.height
+
+    refusal = terminal.old(line, issuer).stderr
+
+    assert "0 of 8 GPUs are accepted" in refusal
+    assert "--before-acceptance" in refusal
+    assert chain.blocks.height == before
+    assert "waits for the trustee" in terminal.old(f"{line} --before-acceptance", issuer).stdout
+
+
+def test_view__cluster_of_an_issuer__has_no_vehicle(scenario, terminal):
+    cluster_id = scenario.register_cluster()
+
+    assert "issues the shares itself" in terminal.refused(f"offering view {cluster_id}")
+
+
+def test_list__subscribed__shows_progress_and_money(subscribe, terminal, records, holder):
+    subscribe(holder, 20)
+    output = io.StringIO()
+    verbs = InvestorConsole(records, Console(width=180, file=output)).verbs()
+
+    verbs["offerings"]()
+    verbs["offering"](1)
+    verbs["offering"](99)
+
+    (listed,) = terminal.json("offering list")["offerings"]
+    assert (listed["clusterId"], listed["isOpen"], listed["subscribedShares"]) == (1, True, 20)
+    for words in (
+        "can raise it to $0.10 a kWh",
+        "loan 2, repaid before the holders earn: at most $50,000.00 at up to 0.00 %",
+        "open for subscriptions",
+        "20 by 1 investor",
+        "$2,000.00",
+        "cluster 99 is not known",
+    ):
+        assert words in output.getvalue()
