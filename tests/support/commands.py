@@ -16,6 +16,7 @@ from click.testing import CliRunner, Result
 
 from rackstream.cli.legacy.run import old_command
 from rackstream.cli.root import rackstream
+from rackstream.kit.cli.nouns import PlainCommand
 
 
 @dataclass(frozen=True)
@@ -77,4 +78,4 @@ def _signing(account: AccountAPI | None) -> list[str]:
 def _connected(command: click.Command) -> click.Command:
     """The command without `--network`, which would disconnect ape when it ends."""
     own = [part for part in command.params if part.name not in ("network", "provider_settings")]
-    return click.Command(command.name, params=own, callback=command.callback)
+    return PlainCommand(command.name, params=own, callback=command.callback)
