@@ -17,7 +17,7 @@ from rackstream.kit.cli.options import (
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.contract import ShareLoanId
-    from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+    from rackstream.features.share_loans.plans.context import ShareLoanContext
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -43,17 +43,17 @@ async def list_loans(run: Run, cluster_id: int) -> None:
     from rackstream.types import ClusterId
 
     await run.platform.cluster(cluster_id)
-    desk = await _open(run, ZERO_ADDRESS)
-    reader, book = desk.reader, desk.book
+    context = await _open(run, ZERO_ADDRESS)
+    reader, book = context.reader, context.book
     offers = [
         funded
-        for funded in await reader.offers(book, desk.moment)
+        for funded in await reader.offers(book, context.moment)
         if funded.offer.terms.cluster_id == cluster_id
     ]
     loans = [
         loan for loan in book.loans.values() if loan.is_open and loan.id.cluster_id == cluster_id
     ]
-    positions = await reader.positions(loans, desk.moment)
+    positions = await reader.positions(loans, context.moment)
     value = await reader.values.read(ClusterId(cluster_id), await run.platform.client.block())
     run.show(
         {
@@ -77,18 +77,18 @@ async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
     """Show a borrower's loan and its latest events."""
     from rackstream.features.share_loans import schemas, tables
 
-    desk = await _open(run, borrower or run.address)
-    loan = await desk.loan_id(cluster_id)
-    if loan in desk.book.loans:
-        position = await desk.position(loan)
+    context = await _open(run, borrower or run.address)
+    loan = await context.loan_id(cluster_id)
+    if loan in context.book.loans:
+        position = await context.position(loan)
         run.show(
             schemas.listed_loan(position),
             tables.loan_table(position),
             tables.history_table(position),
         )
         return
-    wallet = await desk.contract.wallet_of(loan)
-    is_attested = await desk.identity.can_receive(wallet)
+    wallet = await context.contract.wallet_of(loan)
+    is_attested = await context.identity.can_receive(wallet)
     run.show(
         {"borrower": loan.borrower, "wallet": wallet, "isAttested": is_attested, "phase": None},
         f"{loan.borrower} has no loan in cluster {cluster_id}.",
@@ -178,8 +178,8 @@ async def borrow(
     """Borrow from an offer. Your shares move to a loan wallet, and their income repays the loan."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_borrowing
 
-    desk = await _open(run, run.address)
-    await _send(run, await plan_borrowing(desk, offer, dollars, shares, borrower), again)
+    context = await _open(run, run.address)
+    await _send(run, await plan_borrowing(context, offer, dollars, shares, borrower), again)
 
 
 @share_loan.sends("repay", signer="anybody but the lender")
@@ -194,12 +194,12 @@ async def repay(
     from rackstream.features.share_loans.messages import ShareLoanRefused
     from rackstream.features.share_loans.plans.borrower_plans import plan_release, plan_repayment
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    if not await _send(run, await plan_repayment(desk, loan, dollars), again):
+    context, loan = await _loan(run, cluster_id, borrower)
+    if not await _send(run, await plan_repayment(context, loan, dollars), again):
         return
     # A transaction of its own, so that no obstacle to it can delay the repayment.
     try:
-        plan = await plan_release(desk, loan)
+        plan = await plan_release(context, loan)
     except ShareLoanRefused as refusal:
         run.say(f"No shares were released. {refusal.message}")
     else:
@@ -225,8 +225,8 @@ async def release(
 
     if to is None and shares is not None:
         raise click.UsageError("--shares requires --to")
-    desk, loan = await _loan(run, cluster_id, borrower)
-    plan = plan_release(desk, loan) if to is None else plan_release_to(desk, loan, to, shares)
+    context, loan = await _loan(run, cluster_id, borrower)
+    plan = plan_release(context, loan) if to is None else plan_release_to(context, loan, to, shares)
     await _send(run, await plan, again)
 
 
@@ -241,8 +241,8 @@ async def set_price(
     """Offer collateral for sale, to repay the loan."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_price
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_price(desk, loan, price, hours))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_price(context, loan, price, hours))
 
 
 @share_loan.sends("collect", signer="anybody")
@@ -252,8 +252,8 @@ async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
     """Repay a loan with its shares' income."""
     from rackstream.features.share_loans.plans.borrower_plans import plan_collection
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_collection(desk, loan))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_collection(context, loan))
 
 
 @share_loan.sends("call", signer="the lender")
@@ -263,8 +263,8 @@ async def call(run: Run, cluster_id: int, borrower: Address) -> None:
     """Give notice. Unless the loan is repaid in time, its shares are auctioned."""
     from rackstream.features.share_loans.plans.lender_plans import plan_call
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_call(desk, loan))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_call(context, loan))
 
 
 @share_loan.sends("cancel-call", signer="the lender")
@@ -274,8 +274,8 @@ async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
     """End the notice or the auction."""
     from rackstream.features.share_loans.plans.lender_plans import plan_call_withdrawal
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_call_withdrawal(desk, loan))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_call_withdrawal(context, loan))
 
 
 @share_loan.sends("forgive", signer="the lender")
@@ -289,8 +289,8 @@ async def forgive(
     """Forgive debt."""
     from rackstream.features.share_loans.plans.lender_plans import plan_forgiveness
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_forgiveness(desk, loan, dollars), again)
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_forgiveness(context, loan, dollars), again)
 
 
 @share_loan.sends("assign", signer="the lender")
@@ -301,8 +301,8 @@ async def assign(run: Run, cluster_id: int, borrower: Address, to: Address) -> N
     """Give a loan to another lender."""
     from rackstream.features.share_loans.plans.lender_plans import plan_assignment
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_assignment(desk, loan, to))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_assignment(context, loan, to))
 
 
 @share_loan.sends("lower-price", signer="anybody")
@@ -312,8 +312,8 @@ async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
     """Take a fifth off an auction's price."""
     from rackstream.features.share_loans.plans.buyer_plans import plan_lowering
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_lowering(desk, loan))
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_lowering(context, loan))
 
 
 @share_loan.sends("buy", signer="the buyer")
@@ -325,8 +325,8 @@ async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: 
     """Buy a loan's shares at their present price."""
     from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
 
-    desk, loan = await _loan(run, cluster_id, borrower)
-    await _send(run, await plan_purchase(desk, loan, shares), again)
+    context, loan = await _loan(run, cluster_id, borrower)
+    await _send(run, await plan_purchase(context, loan, shares), again)
 
 
 @share_loan.sends("pay-lender", signer="anybody")
@@ -338,17 +338,17 @@ async def pay_lender(run: Run, lender: Address) -> None:
     await _send(run, await plan_owed_payment(await _open(run, run.address), lender))
 
 
-async def _open(run: Run, account: Address) -> ShareLoanDesk:
-    from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+async def _open(run: Run, account: Address) -> ShareLoanContext:
+    from rackstream.features.share_loans.plans.context import ShareLoanContext
 
-    return await ShareLoanDesk.open(run.platform.client, run.platform.deployment, account)
+    return await ShareLoanContext.open(run.platform.client, run.platform.deployment, account)
 
 
 async def _loan(
     run: Run, cluster_id: int, borrower: Address | None
-) -> tuple[ShareLoanDesk, ShareLoanId]:
-    desk = await _open(run, run.address)
-    return desk, await desk.loan_id(cluster_id, borrower)
+) -> tuple[ShareLoanContext, ShareLoanId]:
+    context = await _open(run, run.address)
+    return context, await context.loan_id(cluster_id, borrower)
 
 
 async def _send(run: Run, plan: Plan, again: bool = False) -> bool:

@@ -22,7 +22,7 @@ from rackstream.features.share_loans.messages import (
     describe_phase,
 )
 from rackstream.features.share_loans.plans import borrower_plans, buyer_plans, lender_plans
-from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.share_loans.schemas import (
     AccountShareLoan,
@@ -51,10 +51,10 @@ from rackstream.kit.web.wallet import chosen, next_step, outcome_of, parse_clust
 from rackstream.schemas import answer_block
 from rackstream.types import UINT32_MAX
 
-_WITHOUT_FIELDS: Final[Mapping[str, Callable[[ShareLoanDesk, ShareLoanId], Awaitable[Plan]]]] = {
+_WITHOUT_FIELDS: Final[Mapping[str, Callable[[ShareLoanContext, ShareLoanId], Awaitable[Plan]]]] = {
     "collect": borrower_plans.plan_collection,
     "release": borrower_plans.plan_release,
-    "withdraw-price": lambda desk, loan: borrower_plans.plan_price(desk, loan, 0),
+    "withdraw-price": lambda context, loan: borrower_plans.plan_price(context, loan, 0),
     "call": lender_plans.plan_call,
     "withdraw-call": lender_plans.plan_call_withdrawal,
     "lower": buyer_plans.plan_lowering,
@@ -159,12 +159,12 @@ async def get_post_offer(
             parse_dollars(smallest.strip() or "0", "The smallest loan"),
             parse_address(taker.strip(), "The borrower") if taker.strip() else None,
         )
-    return next_step(await lender_plans.plan_offer(await _desk(request), draft))
+    return next_step(await lender_plans.plan_offer(await _context(request), draft))
 
 
 @routes.wallet("/share-loan/cancel-offer")
 async def get_cancel_offer(request: Request, offer: str = "") -> Response:
-    return next_step(await lender_plans.plan_cancel(await _desk(request), chosen(offer)))
+    return next_step(await lender_plans.plan_cancel(await _context(request), chosen(offer)))
 
 
 @routes.wallet("/share-loan/borrow")
@@ -175,8 +175,8 @@ async def get_borrow(
     with typed():
         amount = parse_dollars(dollars, "The amount")
         units = parse_shares(shares, "The number of shares") if shares.strip() else None
-    desk = await _desk(request)
-    return next_step(await borrower_plans.plan_borrowing(desk, chosen(offer), amount, units))
+    context = await _context(request)
+    return next_step(await borrower_plans.plan_borrowing(context, chosen(offer), amount, units))
 
 
 @routes.wallet("/share-loan/repay")
@@ -184,8 +184,8 @@ async def get_repay(request: Request, dollars: str = "") -> Response:
     """Without `dollars`, all."""
     with typed():
         amount = parse_dollars(dollars, "The amount") if dollars.strip() else None
-    desk, loan = await _loan(request)
-    return next_step(await borrower_plans.plan_repayment(desk, loan, amount))
+    context, loan = await _loan(request)
+    return next_step(await borrower_plans.plan_repayment(context, loan, amount))
 
 
 @routes.wallet("/share-loan/set-price")
@@ -203,21 +203,21 @@ async def get_buy(request: Request, shares: str = "", shown: str = "") -> Respon
     with typed():
         units = parse_shares(shares, "The number of shares")
         shown_usd6 = parse_whole(shown, "The price on the page")
-    desk, loan = await _loan(request)
+    context, loan = await _loan(request)
     # The floor rises with the interest, so 0.1 % more passes.
-    if (asked := (await desk.position(loan)).price_usd6) > shown_usd6 * 1_001 // 1_000 + 1:
+    if (asked := (await context.position(loan)).price_usd6) > shown_usd6 * 1_001 // 1_000 + 1:
         raise ShareLoanRefused(
             f"The price rose to {price(asked)}. Reload the page to buy at that price.",
             value=shown_usd6,
             limit=asked,
         )
-    return next_step(await buyer_plans.plan_purchase(desk, loan, units))
+    return next_step(await buyer_plans.plan_purchase(context, loan, units))
 
 
 @routes.wallet("/share-loan/transaction/{tx_hash}")
 async def get_transaction(request: Request, tx_hash: str) -> Response:
     """What such a transaction did; an empty object while it is not mined."""
-    contract = (await _desk(request)).contract
+    contract = (await _context(request)).contract
     return await outcome_of(
         request, tx_hash, lambda logs: describe_outcome(contract.decode_logs(logs))
     )
@@ -231,19 +231,19 @@ async def get_action(request: Request, action: str) -> Response:
     return next_step(await _WITHOUT_FIELDS[action](*await _loan(request)))
 
 
-async def _desk(request: Request) -> ShareLoanDesk:
+async def _context(request: Request) -> ShareLoanContext:
     account = parse_address(request.path_params["address"], "address")
     site = site_of(request)
     client, deployment = site.platform.client, site.platform.deployment
-    return await ShareLoanDesk.open(client, deployment, account, site.get(ShareLoanCache).reader)
+    return await ShareLoanContext.open(client, deployment, account, site.get(ShareLoanCache).reader)
 
 
-async def _loan(request: Request) -> tuple[ShareLoanDesk, ShareLoanId]:
+async def _loan(request: Request) -> tuple[ShareLoanContext, ShareLoanId]:
     """The loan that the query names with `clusters` and `borrower`."""
     cluster_id = _cluster_id(request)
     borrower = parse_address(request.query_params.get("borrower", ""), "borrower")
-    desk = await _desk(request)
-    return desk, await desk.loan_id(cluster_id, borrower)
+    context = await _context(request)
+    return context, await context.loan_id(cluster_id, borrower)
 
 
 def _cluster_id(request: Request) -> int:

@@ -14,7 +14,7 @@ from rackstream.errors import ContractReverted
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.buyer_plans import plan_purchase
-from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.formatting import price
 from tests.support.commands import Terminal
 from tests.support.marketplace import FUNDS
@@ -33,8 +33,8 @@ from tests.support.share_loans import (
 
 
 async def _purchase(platform, buyer, loan, units):
-    desk = await ShareLoanDesk.open(platform.client, platform.deployment, buyer)
-    return await plan_purchase(desk, loan, units)
+    context = await ShareLoanContext.open(platform.client, platform.deployment, buyer)
+    return await plan_purchase(context, loan, units)
 
 
 def _auction(place, lowerings):

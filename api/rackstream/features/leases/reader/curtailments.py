@@ -34,9 +34,9 @@ class CurtailmentReader:
         """A cluster's announcements that were neither replaced nor withdrawn, earliest first."""
         events = await self._events.until(block) if self._events else []
         newest = {
-            one.fields["fromEpoch"]: one.fields
-            for one in events
-            if one.fields["clusterId"] == cluster_id
+            event.fields["fromEpoch"]: event.fields
+            for event in events
+            if event.fields["clusterId"] == cluster_id
         }
         return [
             Curtailment(range(first, fields["untilEpoch"]), fields["gpus"])

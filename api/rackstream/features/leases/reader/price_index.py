@@ -59,15 +59,15 @@ class GpuPrice:
 
     @property
     def counted(self) -> list[IndexedLease]:
-        return [one for one in self.leases if one.gpu_hours and not one.is_related]
+        return [lease for lease in self.leases if lease.gpu_hours and not lease.is_related]
 
     @property
     def lessees(self) -> int:
-        return len({one.lessee for one in self.counted})
+        return len({lease.lessee for lease in self.counted})
 
     @property
     def gpu_hours(self) -> int:
-        return sum(one.gpu_hours for one in self.counted)
+        return sum(lease.gpu_hours for lease in self.counted)
 
     @property
     def median_usd6(self) -> int | None:
@@ -75,8 +75,8 @@ class GpuPrice:
         counted, total = self.counted, self.gpu_hours
         if len(counted) < MIN_LEASES or self.lessees < MIN_LESSEES:
             return None
-        sums = zip(counted, accumulate(one.gpu_hours for one in counted), strict=True)
-        return next(one.price_usd6 for one, so_far in sums if 2 * so_far >= total)
+        sums = zip(counted, accumulate(lease.gpu_hours for lease in counted), strict=True)
+        return next(lease.price_usd6 for lease, so_far in sums if 2 * so_far >= total)
 
 
 def gpu_prices(
@@ -84,9 +84,9 @@ def gpu_prices(
 ) -> list[GpuPrice]:
     """The index of `model`, or of each one. Letter case is ignored; models are never mixed."""
     by_model: dict[str, list[IndexedLease]] = {model.casefold(): []} if model else {}
-    for one in sorted(leases, key=lambda one: (one.price_usd6, one.lease_id)):
-        if _matches(one.gpu_model, model) and _matches(one.region, region):
-            by_model.setdefault(one.gpu_model.casefold(), []).append(one)
+    for lease in sorted(leases, key=lambda lease: (lease.price_usd6, lease.lease_id)):
+        if _matches(lease.gpu_model, model) and _matches(lease.region, region):
+            by_model.setdefault(lease.gpu_model.casefold(), []).append(lease)
     return [
         GpuPrice(found[0].gpu_model if found else str(model), region or None, tuple(found))
         for _, found in sorted(by_model.items())
@@ -111,8 +111,8 @@ class NewLeaseReader:
         """The leases that were rented in the window before `block`, whose book this is."""
         leases = await self._rented_after(book, block.time - WINDOW_DAYS * SECONDS_A_DAY)
         declared = await self._relations.until(block.number) if leases and self._relations else []
-        related = {(one.fields["clusterId"], one.fields["account"]) for one in declared}
-        return [_indexed(one, book, related) for one in leases]
+        related = {(event.fields["clusterId"], event.fields["account"]) for event in declared}
+        return [_indexed(lease, book, related) for lease in leases]
 
     async def _rented_after(self, book: LeaseBook, second: int) -> list[GpuLease]:
         leases = list(book.leases.values())
@@ -139,7 +139,7 @@ def _indexed(
         lease.gpus * (lease.until_epoch - lease.from_epoch),
         lease.price_usd6_per_gpu_hour,
         any(
-            one == posted.offer.maker or (lease.cluster_id, one) in related
-            for one in (lease.lessee, lease.holder)
+            account == posted.offer.maker or (lease.cluster_id, account) in related
+            for account in (lease.lessee, lease.holder)
         ),
     )

@@ -63,7 +63,11 @@ class _StatementPoll:
 
     def shorter_ends(self) -> list[Epoch]:
         """The ends that a quorum has reached and somebody has exceeded, latest first."""
-        reached = {signer: one.until_epoch for one, by in self.signed.items() for signer in by}
+        reached = {
+            signer: statement.until_epoch
+            for statement, signers in self.signed.items()
+            for signer in signers
+        }
         ends = sorted(reached.values(), reverse=True)
         return [end for end in dict.fromkeys(ends[self.needed - 1 :]) if end < ends[0]]
 

@@ -11,7 +11,7 @@ from rackstream.errors import NotFound
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import RepaymentSource, ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
-from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.trades.messages import describe_rule, share_count
 from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
@@ -23,7 +23,7 @@ _TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalan
 
 
 async def plan_borrowing(
-    desk: ShareLoanDesk,
+    context: ShareLoanContext,
     offer_id: str,
     amount_usd6: int,
     units: int | None = None,
@@ -37,14 +37,14 @@ async def plan_borrowing(
         ("amount", amount_usd6, 1, UINT64_MAX, price),
         ("number of shares", units or 0, 0, UINT64_MAX, shares),
     )
-    offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
-    loan = await desk.loan_id(offer.terms.cluster_id, borrower)
-    earlier = desk.book.loans.get(loan)
+    offer = find_offer(offer_id, context.book.offers.values(), ShareLoanRefused)
+    loan = await context.loan_id(offer.terms.cluster_id, borrower)
+    earlier = context.book.loans.get(loan)
     done_before = None
     if earlier and earlier.offer.id == offer.id:
         done_before = f"You have already borrowed {price(earlier.borrowed_usd6)} from this offer."
     try:
-        plan = await _plan_borrowing(desk, offer, loan, amount_usd6, units)
+        plan = await _plan_borrowing(context, offer, loan, amount_usd6, units)
     except ShareLoanRefused as refusal:
         # Somebody who repeats an interrupted command must not conclude that it failed.
         text = f"{refusal.message} {done_before or ''}".strip()
@@ -53,7 +53,7 @@ async def plan_borrowing(
 
 
 async def _plan_borrowing(
-    desk: ShareLoanDesk,
+    context: ShareLoanContext,
     offer: PostedLoanOffer,
     loan: ShareLoanId,
     amount_usd6: int,
@@ -66,29 +66,29 @@ async def _plan_borrowing(
         )
     # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
-    await desk.simulate("borrow", *probe, until=_TOO_MANY_SHARES)
-    debt = await desk.contract.debt_usd6(loan, block=NEXT_BLOCK)
+    await context.simulate("borrow", *probe, until=_TOO_MANY_SHARES)
+    debt = await context.contract.debt_usd6(loan, block=NEXT_BLOCK)
     if amount_usd6 < debt:
         raise ShareLoanRefused(
             f"A new loan must repay your present one, of which {price(debt)} are owed.", limit=debt
         )
-    await desk.require_payable(terms.maker, desk.account)
-    if amount_usd6 > (funds := await desk.reader.funds_of(terms.maker, NEXT_BLOCK)):
+    await context.require_payable(terms.maker, context.account)
+    if amount_usd6 > (funds := await context.reader.funds_of(terms.maker, NEXT_BLOCK)):
         raise ShareLoanRefused(f"The lender’s wallet covers {price(funds)} now.", limit=funds)
-    share = await desk.share_of(loan.cluster_id)
-    units = await _shares_to_add(desk, offer, loan, share, amount_usd6, units)
+    share = await context.share_of(loan.cluster_id)
+    units = await _shares_to_add(context, offer, loan, share, amount_usd6, units)
     approval = None
-    if await share.read("allowance", desk.account, desk.contract.address) < units:
+    if await share.read("allowance", context.account, context.contract.address) < units:
         text = f"First allow the loan contract to move {share_count(units)}."
-        approval = share.step("approve", desk.contract.address, units, text=text)
+        approval = share.step("approve", context.contract.address, units, text=text)
     text = words.describe_borrowing(terms, amount_usd6, units, debt)
-    text += await _outlook(desk, offer, loan, share, amount_usd6, units)
+    text += await _outlook(context, offer, loan, share, amount_usd6, units)
     arguments = terms, loan.borrower, units, amount_usd6
-    return await desk.plan(text, "borrow", *arguments, approval=approval)
+    return await context.plan(text, "borrow", *arguments, approval=approval)
 
 
 async def _outlook(
-    desk: ShareLoanDesk,
+    context: ShareLoanContext,
     offer: PostedLoanOffer,
     loan: ShareLoanId,
     share: ClusterShare,
@@ -96,10 +96,10 @@ async def _outlook(
     units: int,
 ) -> str:
     """Compares the income with the interest, and the auction's start with the last trade."""
-    client, terms = desk.contract.client, offer.terms
-    value = await desk.reader.values.read(loan.cluster_id, await client.block())
+    client, terms = context.contract.client, offer.terms
+    value = await context.reader.values.read(loan.cluster_id, await client.block())
     assert value is not None, "the borrower has shares"
-    held = units + await share.balance_of(await desk.contract.wallet_of(loan))
+    held = units + await share.balance_of(await context.contract.wallet_of(loan))
     income, interest = (
         held * value.month_usd6 // UNIT,
         amount_usd6 * terms.rate_bps * 30 // _YEAR_BPS_DAYS,
@@ -108,7 +108,7 @@ async def _outlook(
         f" At today’s rate the shares earn {dollars(income)} in 30 days, and the interest is"
         f" {dollars(interest)}."
     )
-    least, *_ = await desk.identity.read("limitsOf", share.address)
+    least, *_ = await context.identity.read("limitsOf", share.address)
     if least:
         text += f" An auction can sell up to {share_count(2 * least)} more than the debt needs."
     trade = value.last_trade
@@ -118,17 +118,17 @@ async def _outlook(
 
 
 async def _shares_to_add(
-    desk: ShareLoanDesk,
+    context: ShareLoanContext,
     offer: PostedLoanOffer,
     loan: ShareLoanId,
     share: ClusterShare,
     amount_usd6: int,
     units: int | None,
 ) -> int:
-    terms, wallet = offer.terms, await desk.contract.wallet_of(loan)
-    least, *_ = await desk.identity.read("limitsOf", share.address)
+    terms, wallet = offer.terms, await context.contract.wallet_of(loan)
+    least, *_ = await context.identity.read("limitsOf", share.address)
     held = await share.read("availableBalanceOf", wallet)
-    available = await share.read("availableBalanceOf", desk.account)
+    available = await share.read("availableBalanceOf", context.account)
     needed = max(terms.collateral_up(amount_usd6, least) - held, 0)
     given = min(needed, available) if units is None else units
     if given < needed:
@@ -140,18 +140,18 @@ async def _shares_to_add(
             f" {price(most)}.",
             limit=most,
         )
-    if not await desk.identity.can_receive(wallet, block=NEXT_BLOCK):
+    if not await context.identity.can_receive(wallet, block=NEXT_BLOCK):
         raise ShareLoanRefused(words.not_attested(wallet))
-    if rule := await desk.why_not(loan.cluster_id, desk.account, wallet, given):
+    if rule := await context.why_not(loan.cluster_id, context.account, wallet, given):
         raise ShareLoanRefused(describe_rule(rule, "borrower", "loan wallet"))
     return int(given)
 
 
 async def plan_repayment(
-    desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
+    context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
     """Repay `amount_usd6`; if None, or if less is owed, all."""
-    position = await desk.position(loan)
+    position = await context.position(loan)
     debt, stored = position.debt_usd6, position.stored
     if not debt:
         raise ShareLoanRefused(words.NO_DEBT, value=loan.borrower)
@@ -163,51 +163,55 @@ async def plan_repayment(
         require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
         due = most = amount_usd6
         text = f"You repay {price(due)} of the {price(debt)} that are owed."
-    if desk.account == stored.lender:
+    if context.account == stored.lender:
         raise ShareLoanRefused("You are the lender, and would pay yourself. You can forgive debt.")
-    at = position.history.repaid_at(RepaymentSource.PAYMENT, amount_usd6, desk.moment.time)
+    at = position.history.repaid_at(RepaymentSource.PAYMENT, amount_usd6, context.moment.time)
     done_before = f"{price(amount_usd6 or 0)} were already repaid at {utc(at)}." if at else None
-    await desk.require_payable(desk.account)
-    if due > (held := await desk.coin.balance_of(desk.account)):
+    await context.require_payable(context.account)
+    if due > (held := await context.coin.balance_of(context.account)):
         texts = [f"The repayment is {price(due)}, and you have {price(held)}.", done_before]
         if position.uncollected_usd6:
             texts.append(f"Collecting would repay {price(min(position.uncollected_usd6, debt))}.")
         raise ShareLoanRefused(" ".join(filter(None, texts)), value=due, limit=held)
-    approval = await desk.dollar_approval(most, most - due)
-    return await desk.plan(text, "repay", *loan, most, approval=approval, done_before=done_before)
+    approval = await context.dollar_approval(most, most - due)
+    return await context.plan(
+        text, "repay", *loan, most, approval=approval, done_before=done_before
+    )
 
 
-async def plan_collection(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
+async def plan_collection(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     text = "The loan wallet’s income pays interest, then principal, then the borrower."
-    return await desk.plan(text, "collect", *loan)
+    return await context.plan(text, "collect", *loan)
 
 
-async def plan_release(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
+async def plan_release(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     text = "The shares in the loan wallet go back to the borrower, with what they have earned."
-    return await desk.plan(text, "release", *loan)
+    return await context.plan(text, "release", *loan)
 
 
 async def plan_release_to(
-    desk: ShareLoanDesk, loan: ShareLoanId, receiver: Address, units: int | None = None
+    context: ShareLoanContext, loan: ShareLoanId, receiver: Address, units: int | None = None
 ) -> Plan:
     """Send `units` of a repaid loan's shares to somebody else; if None, all."""
-    position = await desk.position(loan)
+    position = await context.position(loan)
     held = position.shares - position.frozen_shares
     units = held if units is None else units
     require_ranges(ShareLoanRefused, ("number of shares", units, 1, max(held, 1), shares))
-    if rule := await desk.why_not(loan.cluster_id, position.history.wallet, receiver, units):
+    if rule := await context.why_not(loan.cluster_id, position.history.wallet, receiver, units):
         raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
     text = f"You send {share_count(units)} from your loan wallet to {receiver}, without payment."
     same = (
         f"{share_count(units)} were already sent there at {utc(one.time)}."
-        for one in position.history.latest_day(desk.moment.time)
+        for one in position.history.latest_day(context.moment.time)
         if (one.event.fields.get("receiver"), one.event.fields.get("shares")) == (receiver, units)
     )
-    return await desk.plan(text, "releaseTo", *loan, receiver, units, done_before=next(same, None))
+    return await context.plan(
+        text, "releaseTo", *loan, receiver, units, done_before=next(same, None)
+    )
 
 
 async def plan_price(
-    desk: ShareLoanDesk, loan: ShareLoanId, price_usd6: int, hours: int = DEFAULT_HOURS
+    context: ShareLoanContext, loan: ShareLoanId, price_usd6: int, hours: int = DEFAULT_HOURS
 ) -> Plan:
     """Offer collateral for sale; a price of 0 withdraws it."""
     require_ranges(
@@ -215,7 +219,7 @@ async def plan_price(
         ("price", price_usd6, 0, UINT64_MAX, price),
         ("number of hours", hours, 1, MAX_HOURS, str),
     )
-    position, until = await desk.position(loan), desk.moment.time + hours * EPOCH_SECONDS
+    position, until = await context.position(loan), context.moment.time + hours * EPOCH_SECONDS
     text = "You withdraw your price."
     if price_usd6:
         least = position.stored.least_holding
@@ -224,18 +228,18 @@ async def plan_price(
         text += f", and {share_count(least)} more. If fewer would remain, all." if least else "."
         if price_usd6 < position.floor_usd6:
             text += f" To protect the lender, they pay at least {price(position.floor_usd6)} now."
-    return await desk.plan(text, "setPrice", *loan, price_usd6, until)
+    return await context.plan(text, "setPrice", *loan, price_usd6, until)
 
 
 async def wallet_attestation(
-    desk: ShareLoanDesk, loan: ShareLoanId
+    context: ShareLoanContext, loan: ShareLoanId
 ) -> tuple[Address, dict[str, Any] | None]:
     """A loan wallet, and a copy of the borrower's attestation for it; None if it has that already.
 
     Raises NotFound unless the borrower, or its replacement, is attested now.
     """
-    identity = desk.identity
-    wallet, holder = await desk.contract.wallet_of(loan), await desk.contract.holder_of(loan)
+    identity = context.identity
+    wallet, holder = await context.contract.wallet_of(loan), await context.contract.holder_of(loan)
     if holder is None or not await identity.can_receive(holder):
         raise NotFound(
             f"{loan.borrower} is frozen or has no valid attestation", value=loan.borrower

@@ -6,7 +6,7 @@ from rackstream.chain.plan import Plan
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
-from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.messages import describe_rule, share_count
 from rackstream.features.trades.plans import holding_bounds, nearest_passing, require_ranges
@@ -14,27 +14,27 @@ from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import UINT64_MAX, Address
 
 
-async def plan_lowering(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
-    return await desk.plan("The auction’s price falls by up to a fifth.", "lower", *loan)
+async def plan_lowering(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
+    return await context.plan("The auction’s price falls by up to a fifth.", "lower", *loan)
 
 
-async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> Plan:
+async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int) -> Plan:
     """Buy `units` of collateral at its present price, or all that is for sale if that is less. A
     refusal names the nearest quantities that pass.
     """
     require_ranges(ShareLoanRefused, ("number of shares", units, 1, UINT64_MAX, shares))
-    position = await desk.position(loan)
-    done_before = _bought_before(position, desk.account, desk.moment.time)
+    position = await context.position(loan)
+    done_before = _bought_before(position, context.account, context.moment.time)
     if reason := _not_for_sale(position):
         raise ShareLoanRefused(f"{reason} {done_before or ''}".strip(), value=units)
-    await desk.require_payable(desk.account)
+    await context.require_payable(context.account)
     wallet, most_price = position.history.wallet, _most_price(position)
-    held = await desk.coin.balance_of(desk.account)
+    held = await context.coin.balance_of(context.account)
 
     async def obstacle(quantity: int) -> str | None:
         if quantity > position.shares_for_sale:
             return f"At most {share_count(position.shares_for_sale)} can be bought."
-        if rule := await desk.why_not(loan.cluster_id, wallet, desk.account, quantity):
+        if rule := await context.why_not(loan.cluster_id, wallet, context.account, quantity):
             return describe_rule(rule, "borrower")
         if (cost := _cost_up(quantity, most_price)) > held:
             return f"The shares cost {price(cost)}, and you have {price(held)}."
@@ -44,8 +44,8 @@ async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> P
     most_units = min(units, _with_margin(position.shares_for_sale))
     units = min(units, position.shares_for_sale)
     if reason := await obstacle(units):
-        share = await desk.share_of(loan.cluster_id)
-        bounds = await holding_bounds(desk.identity, share.address, wallet, desk.account)
+        share = await context.share_of(loan.cluster_id)
+        bounds = await holding_bounds(context.identity, share.address, wallet, context.account)
         bounds |= {position.shares_for_sale, held * UNIT // most_price}
         nearest = await nearest_passing(units, bounds, obstacle)
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
@@ -57,8 +57,8 @@ async def plan_purchase(desk: ShareLoanDesk, loan: ShareLoanId, units: int) -> P
         f" {price(position.price_usd6)} each, and pay at most {price(total)}. You get fewer if the"
         " debt needs fewer by then."
     )
-    approval = await desk.dollar_approval(total, total - _cost_up(units, position.price_usd6))
-    return await desk.plan(
+    approval = await context.dollar_approval(total, total - _cost_up(units, position.price_usd6))
+    return await context.plan(
         text, "buy", *loan, most_units, most_price, approval=approval, done_before=done_before
     )
 

@@ -14,7 +14,7 @@ from rackstream.features.share_loans.contract import (
     ShareLoanId,
 )
 from rackstream.features.share_loans.messages import ShareLoanRefused
-from rackstream.features.share_loans.plans.desk import ShareLoanDesk
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS, find_offer, require_ranges
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import SECONDS_A_DAY, price, utc
@@ -35,7 +35,7 @@ class LoanOfferDraft:
     taker: Address | None = None
 
 
-async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> Plan:
+async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
     """Post an offer that the lender's wallet covers now."""
     require_ranges(
         ShareLoanRefused,
@@ -46,10 +46,10 @@ async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> Plan:
         ("smallest loan", draft.min_usd6, 0, draft.amount_usd6, price),
         ("number of hours", draft.hours, 1, MAX_HOURS, str),
     )
-    await desk.share_of(draft.cluster_id)
-    now = desk.moment.time
+    await context.share_of(draft.cluster_id)
+    now = context.moment.time
     offer = LoanOffer(
-        desk.account,
+        context.account,
         draft.taker or ZERO_ADDRESS,
         ClusterId(draft.cluster_id),
         draft.amount_usd6,
@@ -58,11 +58,11 @@ async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> Plan:
         draft.rate_bps,
         draft.notice_days,
         now + draft.hours * EPOCH_SECONDS,
-        len(desk.book.offers) & UINT32_MAX,
+        len(context.book.offers) & UINT32_MAX,
     )
-    await desk.simulate("post", offer)
-    await desk.require_payable(desk.account)
-    if offer.amount_usd6 > (held := await desk.coin.balance_of(desk.account)):
+    await context.simulate("post", offer)
+    await context.require_payable(context.account)
+    if offer.amount_usd6 > (held := await context.coin.balance_of(context.account)):
         raise ShareLoanRefused(
             f"The offer needs {price(offer.amount_usd6)}, and you have {price(held)}.",
             value=offer.amount_usd6,
@@ -70,76 +70,81 @@ async def plan_offer(desk: ShareLoanDesk, draft: LoanOfferDraft) -> Plan:
         )
     same = (
         f"You have already posted this as offer {short_id(one.id)}."
-        for one in desk.book.offers.values()
+        for one in context.book.offers.values()
         if not one.is_cancelled
         and now < one.terms.expires_at
         and one.terms._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
     )
-    return await desk.plan(
+    return await context.plan(
         words.describe_offer(offer),
         "post",
         offer,
-        approval=await desk.dollar_approval(offer.amount_usd6),
+        approval=await context.dollar_approval(offer.amount_usd6),
         done_before=next(same, None),
     )
 
 
-async def plan_cancel(desk: ShareLoanDesk, offer_id: str) -> Plan:
+async def plan_cancel(context: ShareLoanContext, offer_id: str) -> Plan:
     """Withdraw what is left of an offer."""
-    offer = find_offer(offer_id, desk.book.offers.values(), ShareLoanRefused)
+    offer = find_offer(offer_id, context.book.offers.values(), ShareLoanRefused)
     text = f"You cancel offer {short_id(offer.id)}, which has {price(offer.left_usd6)} left."
-    return await desk.plan(text, "cancel", offer.terms)
+    return await context.plan(text, "cancel", offer.terms)
 
 
-async def plan_call(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
+async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     """Give notice."""
-    position = await desk.position(loan)
-    terms, now = position.history.offer.terms, desk.moment.time
+    position = await context.position(loan)
+    terms, now = position.history.offer.terms, context.moment.time
     text = (
         f"You call the loan, of which {price(position.debt_usd6)} are owed. Unless it is repaid, an"
         f" auction starts at {utc(now + terms.notice_days * SECONDS_A_DAY)}, at"
         f" {price(terms.start_usd6_per_share)} a share."
     )
-    for offer in desk.book.open_offers(now):
-        is_own = (offer.terms.maker, offer.terms.cluster_id) == (desk.account, loan.cluster_id)
+    for offer in context.book.open_offers(now):
+        is_own = (offer.terms.maker, offer.terms.cluster_id) == (context.account, loan.cluster_id)
         if is_own and offer.terms.reserved_for in (None, position.holder):
             text += (
                 f" Cancel your offer {short_id(offer.id)} too: the borrower could repay you out of"
                 " it, which ends the call."
             )
-    return await desk.plan(text, "callLoan", *loan)
+    return await context.plan(text, "callLoan", *loan)
 
 
-async def plan_call_withdrawal(desk: ShareLoanDesk, loan: ShareLoanId) -> Plan:
+async def plan_call_withdrawal(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     text = "You withdraw the call. A new call would start a new notice."
-    return await desk.plan(text, "withdrawCall", *loan)
+    return await context.plan(text, "withdrawCall", *loan)
 
 
 async def plan_forgiveness(
-    desk: ShareLoanDesk, loan: ShareLoanId, amount_usd6: int | None = None
+    context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
     """Forgive `amount_usd6`; if None, all."""
-    position, most = await desk.position(loan), UINT64_MAX if amount_usd6 is None else amount_usd6
+    position, most = (
+        await context.position(loan),
+        UINT64_MAX if amount_usd6 is None else amount_usd6,
+    )
     require_ranges(ShareLoanRefused, ("amount", most, 1, UINT64_MAX, price))
     debt = position.debt_usd6
     text = f"You forgive {price(min(most, debt))} of the {price(debt)} that are owed to you."
-    at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, desk.moment.time)
+    at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, context.moment.time)
     done_before = f"{price(most)} were already forgiven at {utc(at)}." if at else None
     # A margin for interest, but not for a larger loan that the borrower takes meanwhile.
-    return await desk.plan(
+    return await context.plan(
         text, "forgive", *loan, min(most, debt + debt // 100 + 1), done_before=done_before
     )
 
 
-async def plan_assignment(desk: ShareLoanDesk, loan: ShareLoanId, lender: Address) -> Plan:
+async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: Address) -> Plan:
     """Hand a loan over to another lender."""
-    debt = price((await desk.position(loan)).debt_usd6)
+    debt = price((await context.position(loan)).debt_usd6)
     text = f"You give the loan, of which {debt} are owed, to {lender}. This cannot be undone."
-    return await desk.plan(text, "assign", *loan, lender)
+    return await context.plan(text, "assign", *loan, lender)
 
 
-async def plan_owed_payment(desk: ShareLoanDesk, lender: Address) -> Plan:
+async def plan_owed_payment(context: ShareLoanContext, lender: Address) -> Plan:
     """Pay what the stablecoin refused before."""
-    await desk.require_payable(lender)
-    owed = price(desk.book.owed_usd6.get(lender, 0))
-    return await desk.plan(f"{lender} is paid the {owed} that were kept for it.", "payOwed", lender)
+    await context.require_payable(lender)
+    owed = price(context.book.owed_usd6.get(lender, 0))
+    return await context.plan(
+        f"{lender} is paid the {owed} that were kept for it.", "payOwed", lender
+    )

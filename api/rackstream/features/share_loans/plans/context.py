@@ -32,7 +32,7 @@ from rackstream.types import Address, ClusterId
 
 
 @dataclass(frozen=True)
-class ShareLoanDesk:
+class ShareLoanContext:
     """ShareLoans as the next transaction of `account` would find it. It sends nothing.
 
     Its methods, and the planners that take it, raise ShareLoanRefused.
@@ -52,7 +52,7 @@ class ShareLoanDesk:
         deployment: Deployment,
         account: Address,
         reader: ShareLoanReader | None = None,
-    ) -> ShareLoanDesk:
+    ) -> ShareLoanContext:
         """Raises NotFound if the deployment has no ShareLoans."""
         reader = reader or ShareLoanReader(client, deployment)
         if reader.contract is None:
@@ -118,8 +118,10 @@ class ShareLoanDesk:
 
     async def why_not(self, cluster_id: int, sender: Address, to: Address, units: int) -> str:
         """As `HolderDesk.whyNot`."""
-        desk = HolderDesk(self.contract.client, self.deployment.address_of("HolderDesk"))
-        return str(await desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK))
+        holder_desk = HolderDesk(self.contract.client, self.deployment.address_of("HolderDesk"))
+        return str(
+            await holder_desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK)
+        )
 
     async def require_payable(self, *parties: Address) -> None:
         if reason := await money_obstacle(self.coin, *parties):
