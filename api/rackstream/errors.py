@@ -590,6 +590,7 @@ class ContractReverted(ChainError):
         super().__init__(f"reverted with {name}({listed}){because}", value=dict(arguments))
         self.name = name
         self.arguments = dict(arguments)
+        self.cause = cause
 
 
 class NodeRefused(ChainError):

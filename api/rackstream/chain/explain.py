@@ -57,7 +57,8 @@ def explain(revert: ContractReverted) -> Explanation:
     if entry is None:
         return Explanation(f"The transaction {revert.message}.")
     sentence, hint = entry if isinstance(entry, tuple) else (entry, None)
-    return Explanation(_fill(sentence, revert.arguments), hint and _fill(hint, revert.arguments))
+    text = _fill(sentence, revert.arguments) + (f" {revert.cause}." if revert.cause else "")
+    return Explanation(text, hint and _fill(hint, revert.arguments))
 
 
 @cache

@@ -34,7 +34,9 @@ from rackstream.localnet import dev_accounts, local_financing
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, LocalFinancing
 from rackstream.localnet.reporter_setup import account_of
-from rackstream.operations import admission
+from rackstream.chain.views import Attestation
+from rackstream.features.shares.contract import InvestorClass, investor_id_of
+from rackstream.localnet.admission import attest
 from rackstream.operations.lending import borrowing, consents, loans
 from rackstream.types import BPS, Address
 
@@ -49,16 +51,16 @@ _GAS_WEI = 10**21
 
 def admit(system: System, investor: Account, country: int = _COUNTRY) -> None:
     """Have the KYC provider attest an investor's wallet."""
-    classes, now = admission.InvestorClass, newest_time()
-    attestation = admission.Admission(
+    now = newest_time()
+    attestation = Attestation(
         investor.address,
-        admission.investor_id_of(investor.name, "a demo keeps no secrets"),
+        investor_id_of(investor.name, "a demo keeps no secrets"),
         country,
-        classes.INSTITUTION if investor == dev_accounts.HOLDERS[0] else classes.PROFESSIONAL,
+        InvestorClass.INSTITUTION if investor == dev_accounts.HOLDERS[0] else InvestorClass.PROFESSIONAL,
         now,
         now + _ATTESTED_SECONDS,
     )
-    admission.admit(system, attestation, _actor(dev_accounts.KYC_PROVIDER))
+    attest(system, attestation, _actor(dev_accounts.KYC_PROVIDER))
 
 
 def fund(system: System, account: Account, amount_usd6: int) -> AccountAPI:

@@ -183,15 +183,17 @@ def _spec(plan: LifePlan) -> dict[str, bytes | int]:
 
 def _admit(system: System, accounts: Sequence[Account], issued_at: int) -> None:
     from rackstream.localnet.reporter_setup import account_of
-    from rackstream.operations.admission import Admission, InvestorClass, admit, investor_id_of
+    from rackstream.chain.views import Attestation
+    from rackstream.features.shares.contract import InvestorClass, investor_id_of
+    from rackstream.localnet.admission import attest
 
-    for one in accounts:
-        investor = investor_id_of(one.name, "a scenario keeps no secrets")
+    for account in accounts:
+        investor = investor_id_of(account.name, "a scenario keeps no secrets")
         until = issued_at + 20 * YEAR_SECONDS
-        admission = Admission(
-            one.address, investor, 528, InvestorClass.INSTITUTION, issued_at, until
+        attestation = Attestation(
+            account.address, investor, 528, InvestorClass.INSTITUTION, issued_at, until
         )
-        admit(system, admission, account_of(DEPLOYER))
+        attest(system, attestation, account_of(DEPLOYER))
 
 
 def _prospectus(offered: OfferedCluster) -> list[PlannedCall]:

@@ -45,7 +45,7 @@ from rackstream.kit.cli.tables import (
 from rackstream.operations import sweeps
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.income import claim_many
-from rackstream.operations.orders import WHOLE
+from rackstream.features.shares.contract import WHOLE
 from rackstream.statement.files import kind_of, write
 from rackstream.types import LOCAL_CHAIN_ID, Address
 

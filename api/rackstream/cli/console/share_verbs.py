@@ -7,19 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 from rich.console import Console
 
-from rackstream.cli.console.views import read_portfolio
 from rackstream.cli.console.wallets import account_of, address_of
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.signing.codec import reference_of
 from rackstream.errors import InvalidInput
-from rackstream.formatting import parse_utc, shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.operations import encumbrances, orders
-from rackstream.operations.clusters import require_cluster, share_of
-from rackstream.operations.command_line import open_record
+from rackstream.features.shares.commands import orders, pledges, shares
+from rackstream.formatting import parse_utc
+from rackstream.kit.cli.ape_bridge import call_verb
+from rackstream.kit.cli.nouns import Verb
 
 
 class ShareVerbs:
@@ -59,26 +58,7 @@ class ShareVerbs:
 
     def pledges(self, who: object = None) -> None:
         """An account's pledged shares: to whom, until when, and who gets their income."""
-        owner = address_of(who)
-        record = open_record(self._directory)
-        table = table_of(f"Pledges of {owner}", "cluster", "to", "until", "income to")
-        numbers(table, "shares", "income of")
-        for holding in read_portfolio(record, owner):
-            share = share_of(record.system(), holding.cluster_id)
-            for pledge in encumbrances.pledges_of(share, owner):
-                lasting = pledge.expires_at == encumbrances.NEVER
-                table.add_row(
-                    str(holding.cluster_id),
-                    pledge.taker,
-                    "released" if lasting else utc(pledge.expires_at),
-                    pledge.payee or "the owner",
-                    shares(pledge.amount),
-                    shares(pledge.assigned),
-                )
-        if table.row_count:
-            self._output.print(table)
-        else:
-            self._output.print(f"{owner} has pledged no shares.")
+        self._call(pledges.list_pledges, owner=address_of(who))
 
     def encumber(
         self,
@@ -89,33 +69,17 @@ class ShareVerbs:
         until: str | None = None,
     ) -> None:
         """Pledge shares of `who` to a module, until a date in UTC (`until`) or its release."""
-        owner = account_of(who)
-        share = share_of(open_record(self._directory).system(), cluster_id)
-        ends = None if until is None else _moment(until)
-        pledge = encumbrances.encumber(
-            share, address_of(taker), parse_amount(amount, "amount"), ends, owner
-        )
-        self._output.print(
-            f"{shares(pledge.amount)} shares of {owner.address} are pledged to {pledge.taker}."
-        )
+        self._call(pledges.create, account=account_of(who), cluster_id=cluster_id, taker=address_of(taker), amount=parse_amount(amount, "amount"), until=None if until is None else _moment(until), again=True)
 
     def release(
         self, cluster_id: int, owner: object, amount: object = None, who: object = None
     ) -> None:
         """As the taker `who`, release shares that an owner pledged (default: all)."""
-        share = share_of(open_record(self._directory).system(), cluster_id)
-        wanted = None if amount is None else parse_amount(amount, "amount")
-        released = encumbrances.release(share, address_of(owner), wanted, account_of(who))
-        self._output.print(f"{shares(released)} shares of {address_of(owner)} released.")
+        self._call(pledges.release, account=account_of(who), cluster_id=cluster_id, owner=address_of(owner), amount=None if amount is None else parse_amount(amount, "amount"))
 
     def why_not(self, cluster_id: int, sender: object, receiver: object, amount: object) -> None:
         """Why shares cannot be transferred from one wallet to another now."""
-        system = open_record(self._directory).system()
-        require_cluster(system, cluster_id)
-        reason = system.desk.whyNot(
-            cluster_id, address_of(sender), address_of(receiver), parse_amount(amount, "amount")
-        )
-        self._output.print(str(reason) or "The transfer is possible.", markup=False)
+        self._call(shares.check_transfer, cluster_id=cluster_id, owner=address_of(sender), to=address_of(receiver), amount=parse_amount(amount, "amount"))
 
     def freeze(
         self,
@@ -126,17 +90,7 @@ class ShareVerbs:
         who: object = None,
     ) -> None:
         """As transfer agent `who`, freeze a holder's shares: `amount`, or all and their income."""
-        system = open_record(self._directory).system()
-        frozen = orders.WHOLE if amount is None else parse_amount(amount, "amount")
-        account = address_of(holder)
-        until = orders.freeze(
-            system, cluster_id, account, frozen, _reference(reference), account_of(who)
-        )
-        what = "All shares and income" if amount is None else f"{shares(frozen)} shares"
-        self._output.print(
-            f"{what} of {account} are frozen until {utc(until)}, or until lifted if the trustee"
-            " confirms the freeze."
-        )
+        self._call(shares.create_freeze, account=account_of(who), cluster_id=cluster_id, wallet=address_of(holder), amount=None if amount is None else parse_amount(amount, "amount"), whole=amount is None, reference=_reference(reference))
 
     def recover(
         self,
@@ -147,35 +101,22 @@ class ShareVerbs:
         who: object = None,
     ) -> None:
         """As transfer agent `who`, propose to move everything from a lost wallet to a new one."""
-        order = orders.propose_recovery(
-            open_record(self._directory).system(),
-            cluster_id,
-            address_of(lost),
-            address_of(replacement),
-            _reference(reference),
-            account_of(who),
-        )
-        self._output.print(orders.describe(order), markup=False)
+        self._call(orders.recover, account=account_of(who), cluster_id=cluster_id, lost=address_of(lost), replacement=address_of(replacement), reference=_reference(reference))
 
     def orders(self) -> None:
         """All proposed forced transfers and recoveries, with their state."""
-        lines = [
-            orders.describe(order)
-            for order in orders.read_orders(open_record(self._directory).system())
-        ]
-        self._output.print("\n".join(lines) or "There are no orders.", markup=False)
+        self._call(orders.list_orders)
 
     def confirm(self, order_id: int, who: object = None) -> None:
         """As trustee `who`, confirm an order."""
-        system = open_record(self._directory).system()
-        system.enforcement.confirmOrder(order_id, sender=account_of(who))
-        self._output.print(orders.describe(orders.read_order(system, order_id)), markup=False)
+        self._call(orders.confirm, account=account_of(who), order_id=order_id)
 
     def execute(self, order_id: int, who: object = None) -> None:
         """Execute a confirmed order after its waiting time. Anybody can do this."""
-        system = open_record(self._directory).system()
-        system.enforcement.executeOrder(order_id, sender=account_of(who))
-        self._output.print(orders.describe(orders.read_order(system, order_id)), markup=False)
+        self._call(orders.execute, account=account_of(who), order_id=order_id)
+
+    def _call(self, verb: Verb, **options: Any) -> None:
+        call_verb(verb, self._directory, self._output, **options)
 
 
 def _moment(text: str) -> int:

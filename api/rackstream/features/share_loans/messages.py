@@ -190,9 +190,4 @@ REVERTS: Final[Reverts] = {
     ),
     "ShareLoans_NotForSale": NOT_FOR_SALE,
     "ShareLoans_PriceTooHigh": lambda f: f"The price rose to {price(f['priceUsd6PerShare'])}.",
-    "ClusterShare_BooksClosed": (
-        "The cluster’s books are closed, so its shares stay in the loan wallet. Collecting pays"
-        " what they receive to the borrower."
-    ),
-    "ERC7943CannotReceive": lambda f: f"{f['account']} is not attested, or no longer.",
 }

@@ -1,13 +1,75 @@
-"""Types of the contracts that decide who may hold shares."""
+"""Types of the contracts that decide who may hold and move shares."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any
+from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
-from rackstream.types import Address
+from rackstream.chain.views import Attestation
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.types import UINT64_MAX, Address
+
+WHOLE: Final = UINT64_MAX
+"""The frozen amount that means all shares, including later ones, and their income."""
+
+NEVER: Final = 2**40 - 1
+"""The expiry of a pledge that lasts until its taker releases it."""
+
+
+class InvestorClass(IntEnum):
+    """`investorClass` of an attestation."""
+
+    RETAIL = 1
+    PROFESSIONAL = 2
+    INSTITUTION = 3
+
+
+class OrderKind(IntEnum):
+    """IEnforcement.OrderKind."""
+
+    FORCED_TRANSFER = 0
+    RECOVERY = 1
+
+
+class OrderStatus(IntEnum):
+    """IEnforcement.OrderStatus."""
+
+    NONE = 0
+    PROPOSED = 1
+    CONFIRMED = 2
+    EXECUTED = 3
+    CANCELLED = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """IEnforcement.Order. `amount` is in 10⁻⁶ share, and 0 for a recovery."""
+
+    order_id: int
+    cluster_id: int
+    kind: OrderKind
+    status: OrderStatus
+    executable_at: int
+    expires_at: int
+    amount: int
+    owner: Address
+    to: Address
+    reference: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class HoldingLimits:
+    """IHoldingRules.HoldingLimits; 0 means no limit. `locked_until_day` has a day for each class of
+    investors, counted from 1970."""
+
+    min_holding: int
+    max_holding: int
+    max_holders: int
+    locked_until_day: tuple[int, ...]
+    excludes_countries: bool
 
 
 class HoldingRefusal(IntEnum):
@@ -23,6 +85,26 @@ class HoldingRefusal(IntEnum):
     RECEIVER_BELOW_MINIMUM = 7
     RECEIVER_ABOVE_MAXIMUM = 8
     TOO_MANY_HOLDERS = 9
+
+
+def investor_id_of(reference: str, salt: str) -> bytes:
+    """A pseudonymous investor id: the first 16 bytes of keccak256(keccak256(salt), reference).
+
+    Only the provider knows the salt, so nobody else can find an investor by guessing references.
+    """
+    return keccak256(keccak256(salt.encode()) + reference.encode())[:16]
+
+
+def attestation_struct(attestation: Attestation) -> dict[str, Any]:
+    """An attestation with Solidity's field names."""
+    return {
+        "wallet": attestation.wallet,
+        "investorId": attestation.investor_id,
+        "country": attestation.country,
+        "investorClass": int(attestation.investor_class),
+        "issuedAt": attestation.issued_at,
+        "expiresAt": attestation.expires_at,
+    }
 
 
 def attestation_message(

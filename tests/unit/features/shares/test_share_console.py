@@ -29,50 +29,30 @@ from tests.support.scenario import SHARE, Scenario, travel_to
 Shown = Callable[..., str]
 
 
-@pytest.fixture(scope="module")
-def life(
-    record: Record,
-    deployer: AccountAPI,
-    admin: AccountAPI,
-    registrar: AccountAPI,
-    kyc_provider: AccountAPI,
-    issuer: AccountAPI,
-    operator: AccountAPI,
-    trustee: AccountAPI,
-    transfer_agent: AccountAPI,
-    holder: AccountAPI,
-    other_holder: AccountAPI,
-    keeper: AccountAPI,
-    relayer: AccountAPI,
-) -> Scenario:
-    """Cluster 1 with both offices: `holder` has 300 shares and `relayer` as another wallet, and
-    `keeper` may be pledged to."""
-    life = Scenario(record.system(), deployer, registrar, kyc_provider, issuer, operator, trustee)
-    cluster_id = life.register_cluster()
-    share = life.open_funding(cluster_id)
+@pytest.fixture(scope="module", autouse=True)
+def owned(life, share, admin, holder, other_holder, keeper, relayer):
+    """The holder has 300 shares, and the relayer as another wallet. The keeper is a taker."""
     life.issue(share, [holder], [300 * SHARE])
     life.attest(other_holder)
     attest_replacement(life, holder, relayer)
     let_take(life, admin, keeper)
-    clusters.appoint(life.system, roles.TRANSFER_AGENT, cluster_id, transfer_agent.address, issuer)
-    return life
 
 
 @pytest.fixture
 def shown(record: Record, life: Scenario) -> Shown:
-    """Runs a verb and returns what it printed."""
+    """Runs a verb and returns what it printed after its last transaction."""
 
     def run(verb: str, *arguments: object, **options: object) -> str:
         output = io.StringIO()
         console = Console(file=output, width=300, color_system=None)
         InvestorConsole(record.directory, console).verbs()[verb](*arguments, **options)
-        return output.getvalue().strip()
+        return re.split(r"Transaction 0x\w+", output.getvalue())[-1].strip()
 
     return run
 
 
 def frozen(life: Scenario, account: AccountAPI) -> int:
-    return int(clusters.share_of(life.system, 1).getFrozenTokens(account))
+    return int(life.system.share_at(life.system.registry.cluster(1).share).getFrozenTokens(account))
 
 
 # -- pledges -----------------------------------------------------------------------------------
@@ -85,8 +65,8 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
 
     said = shown("encumber", 1, keeper, "2.5", who=holder)
 
-    assert said == f"2.5 shares of {holder.address} are pledged to {keeper.address}."
-    share = clusters.share_of(life.system, 1)
+    assert said == f"2.5 shares of {holder.address} are pledged to {keeper.address}"
+    share = life.system.share_at(life.system.registry.cluster(1).share)
     share.assignIncome(keeper, SHARE, other_holder, sender=holder)
     table = shown("pledges", holder.address)
     assert re.search(
@@ -94,8 +74,8 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
     )
     assert "amount is 'many', expected" in shown("release", 1, holder, "many", who=keeper)
     assert "expected 2.75 or 275" in shown("release", 1, holder, "2,75", who=keeper)
-    assert shown("release", 1, holder, 1, who=keeper) == f"1 shares of {holder.address} released."
-    assert shown("release", 1, holder, who=keeper) == f"1.5 shares of {holder.address} released."
+    assert shown("release", 1, holder, 1, who=keeper) == f"1 shares of {holder.address} released"
+    assert shown("release", 1, holder, who=keeper) == f"1.5 shares of {holder.address} released"
     assert share.encumberedBalanceOf(holder) == 0
 
 
@@ -111,7 +91,7 @@ def test_encumber__until_a_date__is_shown_with_it(
 @pytest.mark.parametrize(
     ("taker", "words"),
     [
-        ("TEST::14", "ClusterShare_NotAnEncumbrancer"),
+        ("TEST::14", "has not allowed this taker"),
         ("0x12", "expected an address"),
         (None, "an account is required"),
     ],
@@ -127,7 +107,7 @@ def test_release__nothing_encumbered__is_said(
 ) -> None:
     said = shown("release", 1, holder, who=attacker)
 
-    assert said == f"{holder.address} has encumbered no shares to {attacker.address}"
+    assert said == f"{holder.address} has pledged no shares to {attacker.address}"
 
 
 def test_encumber__address_that_ape_has_no_key_of__cannot_sign(
@@ -148,7 +128,7 @@ def test_why_not__transfers_that_can_and_cannot_be__has_words_for_each(
     keeper: AccountAPI,
     attacker: AccountAPI,
 ) -> None:
-    assert shown("why_not", 1, holder, other_holder, 300) == "The transfer is possible."
+    assert shown("why_not", 1, holder, other_holder, 300) == "the transfer is possible"
     assert shown("why_not", 1, holder, other_holder, "300.5") == (
         "The sender has 300.000000 shares, less than 300.500000."
     )
@@ -172,7 +152,7 @@ def test_freeze__so_many_and_everything__says_until_when(
     )
     assert frozen(life, holder) == 20 * SHARE
     said = shown("freeze", 1, holder, "case 7", who=transfer_agent)
-    assert said.startswith(f"All shares and income of {holder.address} are frozen until {until}")
+    assert said.startswith(f"all shares and income of {holder.address} are frozen until {until}")
     assert frozen(life, holder) == 2**64 - 1
 
 
@@ -181,10 +161,7 @@ def test_freeze__reference_that_does_not_fit_or_no_office__is_said(
 ) -> None:
     assert "has 33 bytes" in shown("freeze", 1, holder, "x" * 33, who=transfer_agent)
     said = shown("freeze", 1, holder, "case 7", who=attacker)
-    assert said == (
-        f"the contract refused: Authorised_MissingPower(account={attacker.address},"
-        " power=67: transfer agent, clusterId=1)"
-    )
+    assert re.search(f"transfer agent.*, which {attacker.address} does not have", said)
     assert shown("freeze", 1, holder, "case 7").startswith("the signing account is required")
 
 
@@ -210,14 +187,14 @@ def test_recover__confirmed_and_executed__is_told_at_every_step(
     assert shown("confirm", 1, who=trustee) == confirmed
     assert shown("orders") == confirmed
     refused = shown("execute", 1, who=attacker)
-    assert refused == f"the contract refused: Enforcement_TooEarly(executableAt={at})"
+    assert refused == f"The order can be executed from {utc(at)}."
     travel_to(at + DAY)
     assert shown("execute", 1, who=attacker) == f"{line}executed"
-    assert clusters.share_of(life.system, 1).balanceOf(relayer) == 300 * SHARE
+    assert life.system.share_at(life.system.registry.cluster(1).share).balanceOf(relayer) == 300 * SHARE
 
 
 @pytest.mark.parametrize("verb", ["confirm", "execute"])
 def test_order__that_was_never_proposed__is_said(
     shown: Shown, trustee: AccountAPI, verb: str
 ) -> None:
-    assert "Enforcement_UnknownOrder(orderId=7)" in shown(verb, 7, who=trustee)
+    assert "There is no order 7" in shown(verb, 7, who=trustee)

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
-import click
-
+from rackstream.chain.signer import Signer
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Duplicated, Incoherent, Malformed, TableRefused
 from rackstream.formatting import shares
-from rackstream.kit.cli.ape_bridge import load_account
+from rackstream.kit.cli.accounts import UnknownAccount, find_signer
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.numbers import parse_amounts
 from rackstream.tables.rows import Rows, is_total
+from rackstream.types import Address
 
 COLUMNS = (
     Column("wallet", ("wallet", "wallet address", "holder address", "address")),
@@ -24,15 +25,18 @@ COLUMNS = (
 MAX_ALLOCATIONS = 100_000
 
 
-def read_allocations(path: Path, layout: Layout = NO_LAYOUT) -> dict[str, int]:
+def read_allocations(
+    path: Path, layout: Layout = NO_LAYOUT, find: Callable[[str], Signer] = find_signer
+) -> dict[Address, int]:
     """Millionths of a share by wallet, from a table with the columns `wallet` and `shares`.
 
-    A wallet is an address or an account's alias. Raises InvalidInput with row and value; Duplicated
-    for a wallet that is listed twice, Incoherent if the row "Total" is not the sum of those above.
+    A wallet is an address, or an alias that `find` knows. Raises InvalidInput with row and value;
+    Duplicated for a wallet that is listed twice, Incoherent if the row "Total" is not the sum of
+    those above.
     """
     rows = Rows(table_lines(path, COLUMNS, layout), COLUMNS, layout)
     rows.unit_of("shares", {"": None, "shares": None})
-    wallets: list[str | None] = []
+    wallets: list[Address | None] = []
     cells: list[tuple[int, str]] = []
     for row, (wallet, amount) in rows:
         if len(cells) == MAX_ALLOCATIONS:
@@ -41,11 +45,11 @@ def read_allocations(path: Path, layout: Layout = NO_LAYOUT) -> dict[str, int]:
                 row=row,
                 limit=MAX_ALLOCATIONS,
             )
-        holder = _holder(wallet.strip(), row, rows)
+        holder = _holder(wallet.strip(), row, rows, find)
         if holder is not None or amount.strip():
             wallets.append(holder)
             cells.append((row, amount))
-    allocations: dict[str, int] = {}
+    allocations: dict[Address, int] = {}
     amounts = parse_amounts(cells, "shares", rows.separator, layout)
     for (row, _), holder, units in zip(cells, wallets, amounts, strict=True):
         if holder is None:
@@ -66,22 +70,22 @@ def read_allocations(path: Path, layout: Layout = NO_LAYOUT) -> dict[str, int]:
     return allocations
 
 
-def _holder(wallet: str, row: int, rows: Rows) -> str | None:
+def _holder(wallet: str, row: int, rows: Rows, find: Callable[[str], Signer]) -> Address | None:
     """The wallet's address; None in a row of totals. A holder may be called Total too."""
     if is_total(wallet):
         return None
     try:
-        return _address(wallet, f"wallet in row {row}")
+        return _address(wallet, f"wallet in row {row}", find)
     except Malformed:
         if wallet.startswith("0x") or not any(map(is_total, rows.fields)):
             raise
         return None
 
 
-def _address(wallet: str, field: str) -> str:
+def _address(wallet: str, field: str, find: Callable[[str], Signer]) -> Address:
     if not wallet or wallet.startswith("0x"):
-        return str(parse_address(wallet, field))
+        return parse_address(wallet, field)
     try:
-        return str(load_account(wallet).address)
-    except click.UsageError:
-        raise Malformed(field, wallet, "an address, or the alias of an account in ape") from None
+        return find(wallet).address
+    except UnknownAccount:
+        raise Malformed(field, wallet, "an address, or the alias of an account") from None

@@ -9,7 +9,7 @@ from ape.api import AccountAPI
 
 from rackstream.domain.signing.codec import to_address
 from rackstream.errors import Duplicated, InvalidInput, TableRefused
-from rackstream.operations.allocations import read_allocations
+from rackstream.features.shares.allocations import read_allocations
 from rackstream.tables.layout import Layout
 
 A, B = to_address(b"\x01" * 20), to_address(b"\x02" * 20)

@@ -1,0 +1,109 @@
+"""`rackstream investor`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.shares.plans import OrderAction
+    from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
+    from rackstream.types import Address
+
+investor = Noun("investor", "Admit wallets as investors, so that they can receive shares.")
+
+
+@investor.sends("admit", signer="a KYC provider")
+@click.option("--wallet", type=Wallet(), required=True, help="The investor's wallet.")
+@click.option(
+    "--investor-id", metavar="HEX", help="The investor's id, 16 bytes. Or use --reference and --salt."
+)
+@click.option("--reference", help="The provider's reference for the investor; hashed with --salt.")
+@click.option(
+    "--salt", help="The provider's secret. The same salt and reference give the same investor id."
+)
+@click.option(
+    "--country", type=click.IntRange(1, 999), required=True, help="ISO 3166-1 number, as 528."
+)
+@click.option(
+    "--class",
+    "investor_class",
+    type=click.Choice(["retail", "professional", "institution"]),
+    required=True,
+    help="Class of investor. A share can have a lock-up for each.",
+)
+@click.option(
+    "--days",
+    type=click.IntRange(1, 3_650),
+    default=365,
+    show_default=True,
+    help="How long the attestation is valid.",
+)
+@click.option("--renew", is_flag=True, help="Attest again even if the wallet is admitted.")
+async def admit(
+    run: Run,
+    wallet: Address,
+    investor_id: str | None,
+    reference: str | None,
+    salt: str | None,
+    country: int,
+    investor_class: str,
+    days: int,
+    renew: bool,
+) -> None:
+    """Attest to which investor a wallet belongs, so that it can receive shares."""
+    from rackstream.domain.signing.codec import parse_hex, to_hex
+    from rackstream.features.shares import contract, messages, plans, reader
+    from rackstream.formatting import SECONDS_A_DAY
+
+    if investor_id is not None:
+        person = parse_hex(investor_id, "investor id", 16)
+    elif reference and salt:
+        person = contract.investor_id_of(reference, salt)
+    else:
+        raise click.UsageError("--investor-id is required, or --reference and --salt")
+    group = contract.InvestorClass[investor_class.upper()]
+    attestation = await reader.new_attestation(
+        run.platform, wallet, person, country, group, days * SECONDS_A_DAY
+    )
+    if not renew and await reader.is_admitted(run.platform, attestation):
+        text = f"{wallet} is already admitted as investor {to_hex(person)}; --renew attests again"
+        run.say(text, investorId=person)
+        return
+    terms = messages.attestation_terms(attestation)
+    await run.send(
+        await plans.admit(
+            run.platform, run.address, attestation, lambda message: run.sign(message, *terms)
+        )
+    )
+    run.say(
+        f"{wallet} is admitted as investor {to_hex(person)} for {days} days",
+        investorId=person,
+        expiresAt=attestation.expires_at,
+    )
+
+
+@investor.sends("revoke", signer="compliance")
+@click.option("--wallet", type=Wallet(), required=True, help="A wallet of the investor.")
+@click.option("--only-wallet", is_flag=True, help="Revoke this wallet, not the investor's others.")
+async def revoke(run: Run, wallet: Address, only_wallet: bool) -> None:
+    """Revoke the attestations of all of an investor's wallets.
+
+    They can no longer receive shares. They keep their shares and income, and a KYC provider can
+    admit them again.
+    """
+    from rackstream.domain.signing.codec import to_hex
+    from rackstream.features.shares import plans, reader
+
+    await run.send(await plans.revoke(run.platform, run.address, wallet, only_wallet=only_wallet))
+    person, wallets = await reader.read_investor(run.platform, wallet)
+    revoked = (wallet,) if only_wallet else wallets
+    run.say("\n".join(revoked), wallets=revoked)
+    run.say(f"revoked; they belong to investor {to_hex(person)}", investorId=person)

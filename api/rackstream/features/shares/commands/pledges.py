@@ -1,0 +1,103 @@
+"""`rackstream pledge`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.shares.plans import OrderAction
+    from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
+    from rackstream.types import Address
+
+pledge = Noun("pledge", "Pledge shares to a contract, and assign their income.")
+
+
+@pledge.reads("list", has_account=True)
+@click.option("--owner", type=Wallet(), help="The owner of the shares. Default: your account.")
+async def list_pledges(run: Run, owner: Address | None) -> None:
+    """List pledged shares: to whom, until when, and who gets their income."""
+    from rackstream.features.shares.reader import read_pledges
+    from rackstream.features.shares.tables import pledges_table
+
+    owner = owner or run.address
+    pledges = await read_pledges(run.platform, owner)
+    run.show({"owner": owner, "pledges": pledges}, pledges_table(owner, pledges))
+
+
+@pledge.sends("create", signer="the owner of the shares")
+@cluster_argument
+@click.option(
+    "--taker", type=Wallet(), required=True, help="The contract. It can deliver the shares to others."
+)
+@click.option("--shares", "amount", type=SixDecimals(), required=True, help="Number of shares.")
+@click.option("--until", type=UtcTime(), help="Expiry in UTC. Default: until the taker releases them.")
+@click.option("--assign", type=SixDecimals(), help="Number of these shares whose income goes to --payee.")
+@click.option("--payee", type=Wallet(), help="Who receives the assigned income.")
+@again_option
+async def create(
+    run: Run,
+    cluster_id: int,
+    taker: Address,
+    amount: int,
+    until: int | None,
+    assign: int | None,
+    payee: Address | None,
+    again: bool,
+) -> None:
+    """Pledge shares. You keep their votes, and the income that you do not assign."""
+    from rackstream.features.shares import plans
+    from rackstream.formatting import shares
+
+    if (assign is None) != (payee is None):
+        raise click.UsageError("--assign and --payee need each other")
+    platform, owner = run.platform, run.address
+    assignment = None if assign is None or payee is None else (assign, payee)
+    plan = await plans.pledge(platform, owner, cluster_id, taker, amount, until=until, assignment=assignment)
+    await run.send(plan, again=again)
+    total = (await (await platform.share(cluster_id)).encumbrance_of(owner, taker)).amount
+    run.say(f"{shares(total)} shares of {owner} are pledged to {taker}", pledged=total)
+    if assign is not None:
+        run.say(f"the income of {shares(assign)} of them goes to {payee} until the pledge ends")
+
+
+@pledge.sends("release", signer="the taker; for --expired, anybody")
+@cluster_argument
+@click.option("--owner", type=Wallet(), required=True, help="Owner of the shares.")
+@click.option("--shares", "amount", type=SixDecimals(), help="Number of shares. Default: all.")
+@click.option(
+    "--expired", type=Wallet(), metavar="TAKER", help="Release an expired pledge to TAKER instead."
+)
+async def release(
+    run: Run, cluster_id: int, owner: Address, amount: int | None, expired: Address | None
+) -> None:
+    """Release shares that were pledged to you, or an expired pledge to another taker."""
+    from rackstream.features.shares import plans
+    from rackstream.formatting import shares
+
+    if expired is None:
+        plan = await plans.release(run.platform, run.address, cluster_id, owner, amount)
+    elif amount is None:
+        plan = await plans.release_expired(run.platform, run.address, cluster_id, owner, expired)
+    else:
+        raise click.UsageError("--expired releases the whole pledge, so it excludes --shares")
+    events = (await run.send(plan)).events(await run.platform.share(cluster_id), "Release")
+    released = sum(event.fields["amount"] for event in events)
+    run.say(f"{shares(released)} shares of {owner} released", released=released)
+
+
+@pledge.sends("allow-taker", signer="the platform's admin")
+@click.option("--taker", type=Wallet(), required=True, help="A contract, such as a lender's.")
+async def allow_taker(run: Run, taker: Address) -> None:
+    """Let owners pledge shares to a contract. It can deliver pledged shares to others."""
+    from rackstream.features.shares import plans
+
+    if await run.send(await plans.allow_taker(run.platform, run.address, taker)):
+        run.say(f"shares can now be pledged to {taker}")

@@ -1,0 +1,229 @@
+"""`rackstream share`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.tables.options import layout_option
+
+if TYPE_CHECKING:
+    from rackstream.chain.plan import Plan
+    from rackstream.features.shares.plans import LimitChange
+    from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
+    from rackstream.types import Address
+
+share = Noun("share", "Issue, limit and freeze a cluster's shares.")
+
+_COUNTRY: Final = click.IntRange(1, 999)
+_wallet_option = click.option("--wallet", type=Wallet(), required=True, help="The holder's wallet.")
+
+
+@share.sends("issue", signer="the cluster's issuer")
+@cluster_argument
+@click.option("--to", "wallet", type=Wallet(), help="One investor's wallet; needs --shares.")
+@click.option("--shares", "amount", type=SixDecimals(), help="The investor's total allocation.")
+@click.option(
+    "--csv",
+    "path",
+    type=InputFile(),
+    help="A list of allocations instead, CSV or .xlsx, with the columns wallet and shares.",
+)
+@layout_option("wallet=NAME,shares=NAME")
+async def issue(
+    run: Run,
+    cluster_id: int,
+    wallet: Address | None,
+    amount: int | None,
+    path: Path | None,
+    layout: Layout,
+) -> None:
+    """Issue shares to one admitted investor, or to a list of them.
+
+    Numbers are totals: shares that a wallet already received are subtracted. The same list can be
+    used again, also with new lines or higher numbers.
+    """
+    from rackstream.features.shares import plans
+    from rackstream.features.shares.allocations import read_allocations
+    from rackstream.formatting import shares
+
+    if path is not None and wallet is None and amount is None:
+        allocations = read_allocations(path, layout, run.connection.find_signer)
+    elif path is None and wallet is not None and amount is not None:
+        allocations = {wallet: amount}
+    else:
+        raise click.UsageError("either --to and --shares are required, or --csv")
+    sent = await run.send(await plans.issue(run.platform, run.address, cluster_id, allocations))
+    events = sent.events(await run.platform.share(cluster_id), "Transfer")
+    issued = {event.fields["to"]: event.fields["value"] for event in events}
+    for holder, units in issued.items():
+        run.say(f"issued {shares(units)} shares of cluster {cluster_id} to {holder}", issued=issued)
+
+
+@share.reads("check-transfer")
+@cluster_argument
+@click.option("--owner", type=Wallet(), required=True, help="The sending wallet.")
+@click.option("--to", type=Wallet(), required=True, help="The receiving wallet.")
+@click.option("--shares", "amount", type=SixDecimals(), required=True, help="Number of shares.")
+async def check_transfer(
+    run: Run, cluster_id: int, owner: Address, to: Address, amount: int
+) -> None:
+    """Say whether shares can be transferred now, and if not, why."""
+    from rackstream.features.shares.reader import transfer_refusal
+
+    reason = await transfer_refusal(run.platform, cluster_id, owner, to, amount)
+    run.show({"isPossible": reason is None, "reason": reason}, reason or "the transfer is possible")
+
+
+limits = share.noun("limits", "Limit who can hold how many shares.")
+
+
+@limits.reads("view")
+@cluster_argument
+async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None) -> None:
+    """Show the limits in force, and the scheduled ones."""
+    from rackstream.features.shares.messages import describe_rules
+    from rackstream.features.shares.reader import read_rules
+
+    rules = await read_rules(run.platform, cluster_id)
+    hint = how_to_apply or f"`rackstream share limits apply {cluster_id}`"
+    run.show(rules, *describe_rules(rules, hint))
+
+
+@limits.sends("set", signer="the cluster's issuer")
+@cluster_argument
+@click.option("--min-shares", type=SixDecimals(), help="Minimum holding of an investor.")
+@click.option("--max-shares", type=SixDecimals(), help="Maximum holding of an investor. 0: no limit.")
+@click.option(
+    "--max-holders", type=click.IntRange(0, 2**32 - 1), help="Maximum number of investors. 0: no limit."
+)
+@click.option("--lock-retail", type=UtcTime(), help="Retail investors cannot send before this date.")
+@click.option("--lock-professional", type=UtcTime(), help="The same for professional investors.")
+@click.option("--lock-institution", type=UtcTime(), help="The same for institutions.")
+@click.option(
+    "--exclude", multiple=True, type=_COUNTRY, help="Country to exclude, as ISO 3166-1 number. Repeatable."
+)
+@click.option("--admit", multiple=True, type=_COUNTRY, help="Country to admit again. Repeatable.")
+async def set_limits(run: Run, cluster_id: int, **options: Any) -> None:
+    """Change limits. Those without an option stay as they are.
+
+    Looser limits take effect at once. Once shares are issued, tighter ones need seven days' notice
+    and then `apply`, and lock-ups cannot be added or extended.
+    """
+    from rackstream.features.shares import plans
+
+    change = limit_change(**options)
+    if change == plans.LimitChange():
+        raise click.UsageError("name a limit to change, as in --max-holders 2000")
+    await run.send(await plans.set_limits(run.platform, run.address, cluster_id, change))
+    await view_limits.call(run, cluster_id=cluster_id)
+
+
+def limit_change(
+    min_shares: int | None,
+    max_shares: int | None,
+    max_holders: int | None,
+    exclude: tuple[int, ...],
+    admit: tuple[int, ...],
+    **locks: int | None,
+) -> LimitChange:
+    """The change that the options of `set` describe."""
+    from rackstream.features.shares.contract import InvestorClass
+    from rackstream.features.shares.plans import LimitChange
+
+    locked_until = {
+        group: until
+        for group in InvestorClass
+        if (until := locks[f"lock_{group.name.lower()}"]) is not None
+    }
+    return LimitChange(min_shares, max_shares, max_holders, locked_until, exclude, admit)
+
+
+@limits.sends("apply", signer="anybody")
+@cluster_argument
+async def apply_limits(run: Run, cluster_id: int) -> None:
+    """Put scheduled limits in force after their notice."""
+    from rackstream.features.shares import plans
+
+    await run.send(await plans.apply_limits(run.platform, run.address, cluster_id))
+    await view_limits.call(run, cluster_id=cluster_id)
+
+
+@limits.sends("cancel", signer="the cluster's issuer")
+@cluster_argument
+async def cancel_limits(run: Run, cluster_id: int) -> None:
+    """Cancel the scheduled limits."""
+    from rackstream.features.shares import plans
+
+    await run.send(await plans.cancel_limits(run.platform, run.address, cluster_id))
+    await view_limits.call(run, cluster_id=cluster_id)
+
+
+freeze = share.noun("freeze", "Freeze a wallet's shares by legal order.")
+
+
+@freeze.sends("create", signer="the cluster's transfer agent")
+@cluster_argument
+@_wallet_option
+@click.option("--shares", "amount", type=SixDecimals(), help="Total number of frozen shares.")
+@click.option("--whole", is_flag=True, help="Freeze all shares, also later ones, and their income.")
+@click.option("--reference", type=Reference(), required=True, help=DOCUMENT_HELP)
+async def create_freeze(
+    run: Run, cluster_id: int, wallet: Address, amount: int | None, whole: bool, reference: bytes
+) -> None:
+    """Freeze shares at once. The freeze expires unless the trustee confirms it in time."""
+    from rackstream.features.shares import contract, messages, plans
+    from rackstream.formatting import utc
+
+    if (amount is None) != whole:
+        raise click.UsageError("either --shares or --whole is required")
+    frozen = contract.WHOLE if amount is None else amount
+    sent = await run.send(
+        await plans.freeze(run.platform, run.address, cluster_id, wallet, frozen, reference)
+    )
+    until = sent.events(run.platform.contract("Enforcement"), "AccountFrozen")[-1].fields["expiresAt"]
+    run.say(
+        f"{messages.describe_frozen(frozen)} of {wallet} are frozen until {utc(until)}, or until"
+        " lifted if the trustee confirms the freeze",
+        expiresAt=until,
+    )
+
+
+@freeze.sends("confirm", signer="the cluster's trustee")
+@cluster_argument
+@_wallet_option
+async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
+    """Confirm a freeze, so that it lasts until it is lifted."""
+    from rackstream.features.shares import plans
+
+    await run.send(await plans.confirm_freeze(run.platform, run.address, cluster_id, wallet))
+    run.say(f"the freeze of {wallet} is confirmed and lasts until it is lifted")
+
+
+@freeze.sends("lift", signer="the transfer agent; for a confirmed freeze, the trustee")
+@cluster_argument
+@_wallet_option
+@click.option("--shares", "amount", type=SixDecimals(), default=0, help="How many stay frozen. Default: none.")
+async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -> None:
+    """Lift or lower a freeze."""
+    from rackstream.features.shares import plans
+    from rackstream.formatting import shares
+
+    await run.send(await plans.lift_freeze(run.platform, run.address, cluster_id, wallet, amount))
+    run.say(f"{shares(amount)} shares of {wallet} remain frozen", frozen=amount)
+
+
+@freeze.sends("expire", signer="anybody")
+@cluster_argument
+@_wallet_option
+async def expire_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
+    """End a freeze that was not confirmed in time."""
+    from rackstream.features.shares import plans
+
+    await run.send(await plans.expire_freeze(run.platform, run.address, cluster_id, wallet))
+    run.say(f"the unconfirmed freeze of {wallet} has ended")

@@ -1,0 +1,299 @@
+"""Sentences about admissions, limits, freezes and orders, and for their contracts' errors."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from rackstream.chain.explain import Reverts
+from rackstream.chain.views import Attestation
+from rackstream.domain.signing.codec import to_hex
+from rackstream.features.shares.contract import (
+    NEVER,
+    WHOLE,
+    HoldingLimits,
+    InvestorClass,
+    Order,
+    OrderKind,
+    OrderStatus,
+)
+from rackstream.features.shares.reader import Rules
+from rackstream.formatting import SECONDS_A_DAY, shares, utc
+
+
+def attestation_terms(attestation: Attestation) -> list[str]:
+    return [
+        f"You attest that {attestation.wallet} belongs to investor"
+        f" {to_hex(attestation.investor_id)}. A wallet can never change its investor.",
+        f"Class {InvestorClass(attestation.investor_class).name.lower()}, country"
+        f" {attestation.country}, valid until {utc(attestation.expires_at)}.",
+    ]
+
+
+def listed(countries: Sequence[int]) -> str:
+    return ", ".join(map(str, countries))
+
+
+def describe_limits(limits: HoldingLimits) -> str:
+    parts = []
+    if limits.min_holding:
+        parts.append(f"at least {shares(limits.min_holding)} shares per investor")
+    if limits.max_holding:
+        parts.append(f"at most {shares(limits.max_holding)} shares per investor")
+    if limits.max_holders:
+        parts.append(f"at most {limits.max_holders} investors")
+    for group, day in zip(InvestorClass, limits.locked_until_day, strict=True):
+        if day:
+            parts.append(f"{group.name.lower()} investors locked until {utc(day * SECONDS_A_DAY)}")
+    if limits.excludes_countries:
+        parts.append("countries excluded")
+    return "; ".join(parts) or "no limits"
+
+
+def describe_rules(rules: Rules, how_to_apply: str) -> Iterator[str]:
+    """The limits in force and the scheduled ones, in lines."""
+    yield f"investors in cluster {rules.cluster_id}: {rules.holders}"
+    countries = f": {listed(rules.excluded_countries)}" if rules.excluded_countries else ""
+    yield f"in force: {describe_limits(rules.limits)}{countries}"
+    for from_at, change in (
+        (rules.limits_at, rules.scheduled_limits and describe_limits(rules.scheduled_limits)),
+        (rules.countries_at, f"countries excluded: {listed(rules.scheduled_countries)}"),
+    ):
+        if from_at is not None:
+            yield f"scheduled, can be applied from {utc(from_at)} ({how_to_apply}): {change}"
+
+
+def describe_frozen(amount: int) -> str:
+    return "all shares and income" if amount >= WHOLE else f"{shares(amount)} shares"
+
+
+def describe_order(order: Order) -> str:
+    """An order and its state, in one line."""
+    window = f"can be executed from {utc(order.executable_at)} until {utc(order.expires_at)}"
+    state = {
+        OrderStatus.PROPOSED: f"needs the trustee's confirmation, then {window}",
+        OrderStatus.CONFIRMED: f"confirmed, {window}",
+    }.get(order.status, order.status.name.lower())
+    return f"order {order.order_id}, cluster {order.cluster_id}: {_move(order)}; {state}"
+
+
+def order_terms(order: Order) -> list[str]:
+    return [f"In cluster {order.cluster_id}, it moves {_move(order)}.", describe_reference(order)]
+
+
+def describe_reference(order: Order) -> str:
+    """An order's legal document: a digest, or a short text."""
+    text = order.reference.rstrip(b"\0").decode(errors="replace")
+    is_text = text.isprintable() and "\ufffd" not in text
+    return f"Reference: {f'“{text}”' if is_text else to_hex(order.reference)}"
+
+
+def _move(order: Order) -> str:
+    what = "everything" if order.kind is OrderKind.RECOVERY else f"{shares(order.amount)} shares"
+    return f"{what} from {order.owner} to {order.to}"
+
+
+def _freeze_stands(error: Mapping[str, Any]) -> str:
+    if error["expiresAt"] == 0:
+        return "This wallet has no unconfirmed freeze. Only the trustee can lift a confirmed one."
+    return f"The freeze does not expire until {utc(error['expiresAt'])}."
+
+
+def _unconfirmable(error: Mapping[str, Any]) -> str:
+    if error["frozen"] == 0:
+        return "Nothing is frozen in this wallet."
+    return (
+        f"A freeze of {describe_frozen(error['amount'])} cannot be confirmed. Frozen:"
+        f" {describe_frozen(error['frozen'])}. Already confirmed:"
+        f" {describe_frozen(error['confirmed'])}."
+    )
+
+
+_ORDERS: Final = "rackstream legal-order list"
+_VIEW_ORDER: Final = "rackstream legal-order view {orderId}"
+_NO_SHARE: Final = "Cluster {clusterId} has no share yet."
+_NOTHING_TO_CLAIM: Final = "There is nothing to claim yet."
+_BAD_COUNTRY: Final = "{country} is not a country: ISO 3166-1 numbers are 1 to {limit}."
+_NOT_FROZEN: Final = (
+    "An order can move only frozen shares. It needs {amount:shares}, and {account} has"
+    " {frozen:shares} frozen."
+)
+
+REVERTS: Final[Reverts] = {
+    "ERC7943CannotSend": "{account} cannot send shares: it was blocked after its key was lost.",
+    "ERC7943CannotReceive": (
+        "{account} cannot receive shares: it is not admitted as an investor, or no longer."
+    ),
+    "ERC7943CannotTransfer": "{amount:shares} shares cannot move from {from} to {to}.",
+    "ERC7943InsufficientUnfrozenBalance": (
+        "This needs {amount:shares} shares, and only {unfrozen:shares} of {account} are not frozen."
+    ),
+    "IdentityRegistry_NotAProvider": (
+        "{account} is not a KYC provider, so it cannot admit investors.",
+        "rackstream platform status",
+    ),
+    "IdentityRegistry_BadSignature": "The signature of {provider} for {wallet} is not valid.",
+    "IdentityRegistry_ZeroWalletOrInvestor": "Neither the wallet nor the investor id may be zero.",
+    "IdentityRegistry_CountryOutOfRange": _BAD_COUNTRY,
+    "IdentityRegistry_UnknownInvestorClass": (
+        "{investorClass} is not a class of investors: 1 is retail, 2 professional, 3 institution."
+    ),
+    "IdentityRegistry_IssuedInFuture": (
+        "The attestation is dated {issuedAt}, after the chain’s time, {limit:time}. Try again after"
+        " the next block."
+    ),
+    "IdentityRegistry_Expired": "The attestation expired on {expiresAt}.",
+    "IdentityRegistry_NotNewer": (
+        "The attestation of {issuedAt} is not newer than the last attestation or revocation, of"
+        " {limit:time}. The KYC provider must sign a new one."
+    ),
+    "IdentityRegistry_WalletOfAnotherInvestor": (
+        "{wallet} belongs to investor {investorId}, and a wallet can never change its investor."
+    ),
+    "IdentityRegistry_TooManyWallets": "Investor {investorId} has {limit} wallets, the maximum.",
+    "IdentityRegistry_UnknownWallet": "{wallet} was never admitted.",
+    "IdentityRegistry_WalletBlocked": "{wallet} was blocked for good after its key was lost.",
+    "HoldingRules_Locked": "The shares of {account} are locked up until {untilAt}.",
+    "HoldingRules_CountryExcluded": (
+        "{account} cannot receive these shares: the issuer has excluded its country, {country}."
+    ),
+    "HoldingRules_BelowMinimum": (
+        "{account} would hold {holding:shares} shares. The minimum is {minimum:shares}."
+    ),
+    "HoldingRules_AboveMaximum": (
+        "{account} would hold {holding:shares} shares. The maximum is {maximum:shares}."
+    ),
+    "HoldingRules_TooManyHolders": "The share would have {holders} holders. The limit is {limit}.",
+    "HoldingRules_LockExtended": lambda error: (
+        f"Shares are issued, so a lock-up cannot be extended to {utc(error['day'] * SECONDS_A_DAY)}."
+    ),
+    "HoldingRules_LimitsCross": (
+        "The minimum of {minimum:shares} shares is above the maximum of {maximum:shares}."
+    ),
+    "HoldingRules_CountryOutOfRange": _BAD_COUNTRY,
+    "HoldingRules_NothingScheduled": "No change of this share’s limits is scheduled.",
+    "HoldingRules_TooEarly": "The scheduled limits can be applied from {fromAt}.",
+    "ClusterShare_NotTheWaterfall": "Only the Waterfall contract may do this, not {account}.",
+    "ClusterShare_NotEnforcement": "Only the Enforcement contract may do this, not {account}.",
+    "ClusterShare_NotTheDesk": "Only the HolderDesk contract may do this, not {account}.",
+    "ClusterShare_NotInFunding": (
+        "Shares of cluster {clusterId} can be issued only while it is funding, before it goes live."
+    ),
+    "ClusterShare_NotRetired": "Cluster {clusterId} is not retired.",
+    "ClusterShare_BooksClosed": (
+        "Cluster {clusterId} is retired and its books are closed, so its shares no longer move."
+    ),
+    "ClusterShare_OverAuthorised": (
+        "{amount:shares} shares cannot be issued: {limit:shares} authorised shares are left."
+    ),
+    "ClusterShare_SupplyTooSmall": (
+        "Only {supply:shares} shares would exist. The minimum is {minimum:shares}."
+    ),
+    "ClusterShare_InsufficientAvailable": (
+        "This needs {amount:shares} shares, and {account} has {available:shares} that are neither"
+        " pledged nor frozen."
+    ),
+    "ClusterShare_FundingShort": "Only {received:usd} of {amountUsd6} reached the share.",
+    "ClusterShare_ZeroFunding": "The amount for the holders must be above zero.",
+    "ClusterShare_FundingOverLimit": "The share can take {limit:usd} more, not {amountUsd6}.",
+    "ClusterShare_UnsupportedStablecoin": (
+        "The stablecoin {stablecoin} has {decimals} decimals, and a share needs {required}."
+    ),
+    "ClusterShare_NothingToClaim": _NOTHING_TO_CLAIM,
+    "ClusterShare_IncomeFrozen": (
+        "An order has frozen this address and holds its income. The income stays yours."
+    ),
+    "ClusterShare_InvalidPayee": (
+        "The share’s own contract cannot be paid, and an owner cannot assign income to itself."
+        " Choose another address."
+    ),
+    "ClusterShare_LengthMismatch": "The list has {accounts} wallets, but {amounts} amounts.",
+    "ClusterShare_NotAnEncumbrancer": (
+        "Shares cannot be pledged to {taker}: the platform’s admin has not allowed this taker."
+    ),
+    "ClusterShare_TooManyTakers": "{owner} has pledged shares to {limit} takers, the maximum.",
+    "ClusterShare_ZeroEncumbrance": "The number of pledged shares must be above zero.",
+    "ClusterShare_ExpiryInPast": "The pledge would end on {expiresAt}, and it is now {now_:time}.",
+    "ClusterShare_EncumbranceExpired": "The pledge of {owner} to {taker} ended on {expiresAt}.",
+    "ClusterShare_EncumbranceStands": lambda error: (
+        f"The pledge of {error['owner']} to {error['taker']} "
+        + (
+            "has no expiry. Only the taker can release it."
+            if error["expiresAt"] == NEVER
+            else f"lasts until {utc(error['expiresAt'])}."
+        )
+    ),
+    "ClusterShare_AssignmentOverEncumbrance": (
+        "The income of {units:shares} shares cannot be assigned. The number must be above zero, and"
+        " at most the {limit:shares} unassigned shares that are pledged to {taker}."
+    ),
+    "ClusterShare_AssignedToAnother": (
+        "Income of the shares pledged to {taker} already goes to {payee}. A pledge has one payee."
+    ),
+    "ClusterShare_NotFrozen": _NOT_FROZEN,
+    "ClusterShare_CannotRecover": (
+        "{replacement} cannot replace {lost}. They must be two wallets that were never recovered,"
+        " and the replacement must have no pledges."
+    ),
+    "Enforcement_NoShare": _NO_SHARE,
+    "Enforcement_ZeroReference": "The reference to the legal document must not be empty.",
+    "Enforcement_NotMore": lambda error: (
+        f"A freeze of {describe_frozen(error['amount'])} adds nothing to the present freeze of"
+        f" {describe_frozen(error['frozen'])}. The number is a total."
+    ),
+    "Enforcement_NotLess": lambda error: (
+        f"A freeze of {describe_frozen(error['frozen'])} cannot be lowered to"
+        f" {describe_frozen(error['amount'])}."
+    ),
+    "Enforcement_FreezeTooSoon": (
+        "The last freeze ended without confirmation. The next can begin on {notBefore:time}, unless"
+        " the trustee waives the wait."
+    ),
+    "Enforcement_FreezeOver": (
+        "The freeze expired on {expiresAt}. It can be confirmed, lifted or ended, but not raised."
+    ),
+    "Enforcement_ConfirmationOutOfRange": _unconfirmable,
+    "Enforcement_ConfirmedFreeze": lambda error: (
+        f"The trustee has confirmed a freeze of {describe_frozen(error['confirmed'])}. Only the"
+        " trustee can go below that."
+    ),
+    "Enforcement_FreezeStands": _freeze_stands,
+    "Enforcement_NoCooldown": "There is no wait to waive: {account} can be frozen now.",
+    "Enforcement_NotBlocked": "{account} is not blocked, so only the transfer agent can freeze it.",
+    "Enforcement_HeldBefore": (
+        "{account} was already frozen as a blocked wallet in cluster {clusterId}, or was recovered."
+    ),
+    "Enforcement_AmountOutOfRange": (
+        "An order cannot move {amount:shares} shares. The number must be above zero and at most"
+        " {limit:shares}."
+    ),
+    "Enforcement_InvalidParties": "An order cannot move shares from {owner} to {to}.",
+    "Enforcement_AnotherInvestor": (
+        "Both wallets must be admitted for the same investor. The lost one has the investor id"
+        " {lostInvestor}, and the replacement {replacementInvestor}."
+    ),
+    "Enforcement_UnknownOrder": ("There is no order {orderId}.", _ORDERS),
+    "Enforcement_OrderClosed": ("Order {orderId} was already executed or cancelled.", _VIEW_ORDER),
+    "Enforcement_NotConfirmed": ("The trustee has not confirmed order {orderId}.", _VIEW_ORDER),
+    "Enforcement_AlreadyConfirmed": ("Order {orderId} is already confirmed.", _VIEW_ORDER),
+    "Enforcement_TooEarly": "The order can be executed from {executableAt}.",
+    "Enforcement_TooLate": "The order expired on {expiresAt}. It must be proposed again.",
+    "Enforcement_NotFrozen": _NOT_FROZEN,
+    "Enforcement_NotAnOffice": (
+        "{account} is neither the transfer agent nor the trustee of cluster {clusterId}."
+    ),
+    "HolderDesk_NoShare": _NO_SHARE,
+    "HolderDesk_Expired": "The signed request expired on {deadline:time}.",
+    "HolderDesk_NonceUsed": "This signed request of {owner} was already used or cancelled.",
+    "HolderDesk_BadSignature": "The request does not have a valid signature of {owner}.",
+    "HolderDesk_TooManyClusters": "One claim can cover {limit} clusters, not {count}.",
+    "HolderDesk_OwnerRecovered": (
+        "All that {owner} had in cluster {clusterId} was moved to its replacement, {successor}."
+    ),
+    "HolderDesk_InvalidRecipient": "Money sent to {recipient} would be lost. Choose another address.",
+    "HolderDesk_NothingToClaim": _NOTHING_TO_CLAIM,
+    "HolderDesk_TooLittleGas": (
+        "The transaction had too little gas. Claim again with the gas limit that your wallet"
+        " suggests."
+    ),
+}

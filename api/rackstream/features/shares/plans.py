@@ -1,0 +1,356 @@
+"""Admitting investors; issuing, limiting, pledging and freezing shares; legal orders.
+
+Amounts are in 10⁻⁶ share, and times are Unix seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import astuple, dataclass, field, replace
+from typing import Any, Final, Literal
+
+from rackstream.chain import roles
+from rackstream.chain.contract_accounts import with_delegation
+from rackstream.chain.plan import Plan, simulate
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Attestation
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import Conflict, ContractReverted, NotFound, OutOfRange
+from rackstream.features.shares import messages, reader
+from rackstream.features.shares.contract import (
+    NEVER,
+    HoldingLimits,
+    InvestorClass,
+    attestation_message,
+    attestation_struct,
+)
+from rackstream.formatting import SECONDS_A_DAY, counted, shares, utc
+from rackstream.types import UINT64_MAX, Address, Signature
+
+MAX_LOCK_DAY: Final = 2**16 - 1
+"""The last day, counted from 1970, until which the contract can lock shares: in 2149."""
+
+OrderAction = Literal["confirm", "cancel", "execute"]
+
+
+# -- investors ------------------------------------------------------------------------------------
+
+
+async def admit(
+    platform: Platform,
+    provider: Address,
+    attestation: Attestation,
+    sign: Callable[[Mapping[str, Any]], Signature],
+) -> Plan:
+    """Submit an attestation. `sign` is the provider's; it is called only if that can succeed."""
+    identity, struct = platform.identity, attestation_struct(attestation)
+    if await identity.attestation_of(attestation.wallet) == attestation:
+        return Plan(note=f"{attestation.wallet} already has this attestation")
+    text = f"Admit {attestation.wallet} as an investor."
+    try:
+        # The contract checks the signature last, so this finds every other refusal.
+        await simulate(platform, [identity.step("attest", struct, provider, b"", text=text)], provider)
+    except ContractReverted as refusal:
+        if refusal.name != "IdentityRegistry_BadSignature":
+            raise
+    signature = sign(attestation_message(platform.chain_id, identity.address, struct))
+    plan = Plan.of(identity.step("attest", struct, provider, signature, text=text))
+    try:
+        await simulate(platform, plan.steps, provider)
+    except ContractReverted as refusal:
+        raise await with_delegation(platform.client, provider, refusal) from None
+    return plan
+
+
+async def revoke(
+    platform: Platform, officer: Address, wallet: Address, *, only_wallet: bool = False
+) -> Plan:
+    """Revoke the attestations of a wallet's investor, or only that of the wallet."""
+    investor_id, wallets = await reader.read_investor(platform, wallet)
+    if only_wallet:
+        wallets = (wallet,)
+        step = platform.identity.step("revokeWallet", wallet, text=f"Revoke {wallet}.")
+    else:
+        text = f"Revoke investor {to_hex(investor_id)}."
+        step = platform.identity.step("revokeInvestor", investor_id, text=text)
+    terms = [f"{revoked} will not be able to receive shares." for revoked in wallets]
+    return Plan.of(step, terms=[*terms, "The investor keeps all shares and their income."])
+
+
+# -- issuing and limits ---------------------------------------------------------------------------
+
+
+async def issue(
+    platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
+) -> Plan:
+    """Issue the shares that each wallet lacks of its allocation.
+
+    Allocations are totals, so the same list can be used again, also extended or with higher
+    numbers. Raises Conflict if a wallet has received more: issued shares cannot be taken back.
+    """
+    issued = await reader.read_issued(platform, cluster_id)
+    missing: dict[Address, int] = {}
+    for wallet, allocation in allocations.items():
+        if issued[wallet] > allocation:
+            raise Conflict(
+                f"{wallet} already received {shares(issued[wallet])} shares of cluster"
+                f" {cluster_id}, more than its allocation of {shares(allocation)}: allocations are"
+                " totals",
+                value=allocation,
+                limit=issued[wallet],
+            )
+        if issued[wallet] < allocation:
+            missing[wallet] = allocation - issued[wallet]
+    if not missing:
+        return Plan(note=f"nothing to issue: all allocations ({len(allocations)}) are already issued")
+    share = await platform.share(cluster_id)
+    text = (
+        f"Issue {shares(sum(missing.values()))} shares of cluster {cluster_id} to"
+        f" {counted(len(missing), 'wallet')}."
+    )
+    terms = [f"{wallet} receives {shares(amount)} shares." for wallet, amount in missing.items()]
+    return Plan.of(
+        share.step("issue", list(missing), list(missing.values()), text=text),
+        terms=[*terms, "Issued shares cannot be taken back."],
+    )
+
+
+@dataclass(frozen=True)
+class LimitChange:
+    """The limits to change; None leaves a limit as it is. Lock-ups are rounded up to a day.
+    Countries are ISO 3166-1 numbers."""
+
+    min_holding: int | None = None
+    max_holding: int | None = None
+    max_holders: int | None = None
+    locked_until: Mapping[InvestorClass, int] = field(default_factory=dict)
+    excluded: Sequence[int] = ()
+    admitted: Sequence[int] = ()
+
+    def applied_to(self, base: HoldingLimits) -> HoldingLimits:
+        """Raises OutOfRange for a value that the contract cannot store."""
+        days = list(base.locked_until_day)
+        for investor_class, until in self.locked_until.items():
+            day = -(-until // SECONDS_A_DAY)
+            days[investor_class - 1] = _limit("day of a lock-up", day, 0, MAX_LOCK_DAY)
+        return replace(
+            base,
+            min_holding=_limit("minimum holding", self.min_holding, base.min_holding, UINT64_MAX),
+            max_holding=_limit("maximum holding", self.max_holding, base.max_holding, UINT64_MAX),
+            max_holders=_limit("number of holders", self.max_holders, base.max_holders, 2**32 - 1),
+            locked_until_day=tuple(days),
+            excludes_countries=base.excludes_countries or bool(self.excluded),
+        )
+
+
+def _limit(name: str, value: int | None, default: int, maximum: int) -> int:
+    if value is not None and not 0 <= value <= maximum:
+        raise OutOfRange(name, value, 0, maximum)
+    return default if value is None else value
+
+
+async def set_limits(
+    platform: Platform, issuer: Address, cluster_id: int, change: LimitChange
+) -> Plan:
+    """Schedule a change. It takes effect at once if it only loosens limits or no share is issued.
+
+    Scheduled limits that the change does not mention stay scheduled, but their notice starts
+    again: the contract has one schedule for limits and one for countries.
+    """
+    identity, share = platform.identity, await platform.share(cluster_id)
+    rules = await reader.read_rules(platform, cluster_id)
+    base = rules.scheduled_limits or rules.limits
+    steps = []
+    if (limits := change.applied_to(base)) != base:
+        text = f"Set the limits of cluster {cluster_id}: {messages.describe_limits(limits)}."
+        steps.append(identity.step("scheduleLimits", share.address, astuple(limits), text=text))
+    # Admitting deletes the schedule of countries, so it comes first and the rest is scheduled anew.
+    excluded = {*rules.scheduled_countries, *change.excluded} - {*change.admitted}
+    if change.excluded or change.admitted:
+        for countries, is_excluded in ((change.admitted, False), (sorted(excluded), True)):
+            if countries:
+                verb = "Exclude" if is_excluded else "Admit"
+                text = f"{verb} investors of these countries: {messages.listed(countries)}."
+                arguments = share.address, list(countries), is_excluded
+                steps.append(identity.step("scheduleCountries", *arguments, text=text))
+    terms = []
+    if await share.total_supply():
+        terms.append("Looser limits take effect at once. Tighter ones need seven days’ notice.")
+    if rules.limits_at or rules.countries_at:
+        terms.append("A scheduled change stays scheduled, but its notice may start again.")
+    return Plan(steps, terms)
+
+
+async def apply_limits(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Put scheduled limits in force whose notice is over."""
+    share = await platform.share(cluster_id)
+    text = f"Put the scheduled limits of cluster {cluster_id} in force."
+    return Plan.of(platform.identity.step("applyRules", share.address, text=text))
+
+
+async def cancel_limits(platform: Platform, issuer: Address, cluster_id: int) -> Plan:
+    share = await platform.share(cluster_id)
+    text = f"Cancel the scheduled limits of cluster {cluster_id}."
+    return Plan.of(platform.identity.step("withdrawRules", share.address, text=text))
+
+
+# -- pledges --------------------------------------------------------------------------------------
+
+
+async def allow_taker(platform: Platform, admin: Address, taker: Address) -> Plan:
+    """Let owners pledge shares to `taker`."""
+    if await platform.authority.has_role(roles.ENCUMBRANCER_ROLE, taker):
+        return Plan(note=f"shares could already be pledged to {taker}")
+    text = f"Let owners pledge their shares to {taker}."
+    return Plan.of(
+        platform.authority.step("grantRole", roles.ENCUMBRANCER_ROLE, taker, 0, text=text),
+        terms=[f"{taker} can deliver shares that are pledged to it to any admitted investor."],
+    )
+
+
+async def pledge(
+    platform: Platform,
+    owner: Address,
+    cluster_id: int,
+    taker: Address,
+    amount: int,
+    *,
+    until: int | None = None,
+    assignment: tuple[int, Address] | None = None,
+) -> Plan:
+    """Pledge `amount` more shares. `assignment` is a number of them, and the payee of their
+    income."""
+    share = await platform.share(cluster_id)
+    text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
+    if until is None:
+        steps = [share.step("encumber", taker, amount, text=text)]
+    else:
+        steps = [share.step("encumberUntil", taker, amount, until, text=text)]
+    held = await share.encumbrance_of(owner, taker)
+    ends_at, done_before = until or NEVER, None
+    if held.amount and held.expires_at > await platform.now():
+        # An owner has one pledge to each taker. Adding to it never makes it end earlier.
+        ends_at = max(held.expires_at, until or 0)
+        done_before = f"You have already pledged {shares(held.amount)} shares to {taker}."
+    end = "it releases them" if ends_at == NEVER else utc(ends_at)
+    terms = [f"Until {end}, you cannot move these shares, and the taker can deliver them to others."]
+    if assignment is not None:
+        units, payee = assignment
+        text = f"Assign the income of {shares(units)} of them to {payee}."
+        steps.append(share.step("assignIncome", taker, units, payee, text=text))
+        terms.append("Assigned income cannot be taken back while the pledge lasts.")
+    return Plan(steps, terms, done_before=done_before)
+
+
+async def release(
+    platform: Platform, taker: Address, cluster_id: int, owner: Address, amount: int | None = None
+) -> Plan:
+    """Release shares that `owner` pledged to the taker, by default all. Raises NotFound."""
+    share = await platform.share(cluster_id)
+    held = (await share.encumbrance_of(owner, taker)).amount
+    if held == 0:
+        raise NotFound(f"{owner} has pledged no shares to {taker}", value=owner)
+    amount = held if amount is None else min(amount, held)
+    text = f"Release {shares(amount)} of the {shares(held)} shares that {owner} pledged to you."
+    return Plan.of(share.step("release", owner, amount, text=text))
+
+
+async def release_expired(
+    platform: Platform, sender: Address, cluster_id: int, owner: Address, taker: Address
+) -> Plan:
+    share = await platform.share(cluster_id)
+    text = f"Release the expired pledge of {owner} to {taker}."
+    return Plan.of(share.step("releaseExpired", owner, taker, text=text))
+
+
+# -- freezes and legal orders ---------------------------------------------------------------------
+
+
+async def freeze(
+    platform: Platform,
+    agent: Address,
+    cluster_id: int,
+    wallet: Address,
+    amount: int,
+    reference: bytes,
+) -> Plan:
+    """Raise the frozen amount to `amount`. WHOLE freezes all shares and their income."""
+    text = f"Freeze {messages.describe_frozen(amount)} of {wallet} in cluster {cluster_id}."
+    plan = await _enforce(platform, "freeze", cluster_id, wallet, amount, reference, text=text)
+    return replace(plan, terms=["The freeze expires unless the trustee confirms it in time."])
+
+
+async def confirm_freeze(
+    platform: Platform, trustee: Address, cluster_id: int, wallet: Address
+) -> Plan:
+    """Confirm all that is frozen now, so that it stays frozen until it is lifted."""
+    await platform.cluster(cluster_id)
+    amount = (await platform.contract("Enforcement").read("freezeOf", cluster_id, wallet)).amount
+    text = (
+        f"Keep {messages.describe_frozen(amount)} of {wallet} in cluster {cluster_id} frozen until"
+        " the trustee lifts the freeze."
+    )
+    return await _enforce(platform, "confirmFreeze", cluster_id, wallet, amount, text=text)
+
+
+async def lift_freeze(
+    platform: Platform, office: Address, cluster_id: int, wallet: Address, remaining: int = 0
+) -> Plan:
+    text = f"Lower the freeze of {wallet} in cluster {cluster_id} to {shares(remaining)} shares."
+    return await _enforce(platform, "unfreeze", cluster_id, wallet, remaining, text=text)
+
+
+async def expire_freeze(
+    platform: Platform, sender: Address, cluster_id: int, wallet: Address
+) -> Plan:
+    """End a freeze that was not confirmed in time."""
+    text = f"End the unconfirmed freeze of {wallet} in cluster {cluster_id}."
+    return await _enforce(platform, "lapseFreeze", cluster_id, wallet, text=text)
+
+
+async def propose_transfer(
+    platform: Platform,
+    agent: Address,
+    cluster_id: int,
+    owner: Address,
+    to: Address,
+    amount: int,
+    reference: bytes,
+) -> Plan:
+    """Propose to move frozen shares."""
+    text = f"Propose to move {shares(amount)} shares of cluster {cluster_id} from {owner} to {to}."
+    arguments = cluster_id, owner, to, amount, reference
+    return await _enforce(platform, "proposeForcedTransfer", *arguments, text=text)
+
+
+async def propose_recovery(
+    platform: Platform,
+    agent: Address,
+    cluster_id: int,
+    lost: Address,
+    replacement: Address,
+    reference: bytes,
+) -> Plan:
+    """Propose to move everything from a lost wallet to another one of the same investor."""
+    text = f"Propose to move all that {lost} has in cluster {cluster_id} to {replacement}."
+    arguments = cluster_id, lost, replacement, reference
+    return await _enforce(platform, "proposeRecovery", *arguments, text=text)
+
+
+async def act_on_order(
+    platform: Platform, sender: Address, order_id: int, action: OrderAction
+) -> Plan:
+    """Confirm, cancel or execute an order."""
+    order = await reader.read_order(platform, order_id)
+    text = f"{action.capitalize()} order {order_id}."
+    return Plan.of(
+        platform.contract("Enforcement").step(f"{action}Order", order_id, text=text),
+        terms=messages.order_terms(order),
+    )
+
+
+async def _enforce(
+    platform: Platform, function: str, cluster_id: int, *arguments: object, text: str
+) -> Plan:
+    await platform.cluster(cluster_id)
+    return Plan.of(platform.contract("Enforcement").step(function, cluster_id, *arguments, text=text))

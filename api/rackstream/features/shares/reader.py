@@ -1,0 +1,168 @@
+"""Admissions, issued shares, holding limits, pledges and legal orders, as they are now."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+
+from rackstream.chain.abi import record_of
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.chain.plan import NEXT_BLOCK
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Attestation
+from rackstream.errors import NotFound
+from rackstream.features.shares.contract import NEVER, HoldingLimits, Order, OrderKind, OrderStatus
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """A share's limits and excluded countries. `limits_at` and `countries_at` are the times from
+    which the scheduled ones can be applied; None if there are none."""
+
+    cluster_id: int
+    holders: int
+    limits: HoldingLimits
+    excluded_countries: tuple[int, ...]
+    scheduled_limits: HoldingLimits | None
+    limits_at: int | None
+    scheduled_countries: tuple[int, ...]
+    countries_at: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Pledge:
+    """The shares that an owner has pledged to one taker, in 10⁻⁶ share. The income of `assigned`
+    of them goes to `payee`. Without `expires_at`, only the taker can end the pledge."""
+
+    cluster_id: int
+    taker: Address
+    amount: int
+    assigned: int
+    expires_at: int | None
+    payee: Address | None
+
+
+async def new_attestation(
+    platform: Platform,
+    wallet: Address,
+    investor_id: bytes,
+    country: int,
+    investor_class: int,
+    seconds: int,
+) -> Attestation:
+    """An attestation that is valid from now. It is newer than the wallet's last attestation or
+    revocation, which may be in the newest block."""
+    known = await platform.identity.attestation_of(wallet)
+    revoked_at = await platform.identity.read("investorRevokedAt", investor_id)
+    newest = await platform.client.block()
+    issued_at = max(newest.time, revoked_at + 1, known.issued_at + 1 if known else 0)
+    return Attestation(wallet, investor_id, country, investor_class, issued_at, issued_at + seconds)
+
+
+async def is_admitted(platform: Platform, wanted: Attestation) -> bool:
+    """Whether the wallet may receive shares now, with this investor id, country and class."""
+    known = await platform.identity.attestation_of(wanted.wallet)
+    return (
+        known is not None
+        and known.investor_id == wanted.investor_id
+        and (known.country, known.investor_class) == (wanted.country, wanted.investor_class)
+        and known.expires_at > await platform.now()
+        and await platform.identity.can_receive(wanted.wallet)
+    )
+
+
+async def read_investor(platform: Platform, wallet: Address) -> tuple[bytes, tuple[Address, ...]]:
+    """The id and all wallets of this wallet's investor. Raises NotFound."""
+    known = await platform.identity.attestation_of(wallet)
+    if known is None:
+        raise NotFound(f"{wallet} was never admitted as an investor's wallet", value=wallet)
+    return known.investor_id, await platform.identity.wallets_of(known.investor_id)
+
+
+async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
+    """All shares that were ever issued, by wallet, in 10⁻⁶ share."""
+    share = await platform.share(cluster_id)
+    recorded = platform.deployment.shares.get(cluster_id)
+    issued: Counter[Address] = Counter()
+    async for event in share.newest_first(
+        ["Transfer"],
+        from_block=recorded.block if recorded else platform.block_of("ClusterRegistry"),
+        first_indexed=ZERO_ADDRESS,
+    ):
+        issued[event.fields["to"]] += event.fields["value"]
+    return issued
+
+
+async def transfer_refusal(
+    platform: Platform, cluster_id: int, owner: Address, to: Address, amount: int
+) -> str | None:
+    """The contract's reason against a transfer; None if it is possible."""
+    await platform.cluster(cluster_id)
+    reason: str = await platform.contract("HolderDesk").read(
+        "whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK
+    )
+    return reason or None
+
+
+async def read_rules(platform: Platform, cluster_id: int) -> Rules:
+    identity, share = platform.identity, (await platform.share(cluster_id)).address
+    limits = record_of(HoldingLimits, await identity.read("limitsOf", share))
+    scheduled, limits_at = await identity.read("scheduledLimits", share)
+    countries, countries_at = await identity.read("scheduledCountries", share)
+    return Rules(
+        cluster_id,
+        await identity.read("holdersOf", share),
+        limits,
+        await _excluded_countries(platform, share) if limits.excludes_countries else (),
+        record_of(HoldingLimits, scheduled) if limits_at else None,
+        limits_at or None,
+        tuple(countries),
+        countries_at or None,
+    )
+
+
+async def _excluded_countries(platform: Platform, share: Address) -> tuple[int, ...]:
+    """Read from events, because the contract has no list."""
+    newest: dict[int, bool] = {}
+    async for event in platform.identity.newest_first(
+        ["CountryExclusionChanged"],
+        from_block=platform.block_of("IdentityRegistry"),
+        first_indexed=share,
+    ):
+        newest.setdefault(event.fields["country"], event.fields["excluded"])
+    return tuple(sorted(country for country, is_excluded in newest.items() if is_excluded))
+
+
+async def read_pledges(platform: Platform, owner: Address) -> list[Pledge]:
+    """An owner's pledges, by cluster and then oldest first."""
+    pledges = []
+    for cluster_id in range(1, await platform.registry.cluster_count() + 1):
+        if (address := (await platform.registry.cluster(cluster_id)).share) is None:
+            continue
+        share = ClusterShare(platform.client, address)
+        for taker in await share.read("takersOf", owner):
+            held = await share.encumbrance_of(owner, taker)
+            expires_at = None if held.expires_at == NEVER else held.expires_at
+            payee = held.payee if held.assigned else None
+            pledges.append(Pledge(cluster_id, taker, held.amount, held.assigned, expires_at, payee))
+    return pledges
+
+
+async def read_order(platform: Platform, order_id: int) -> Order:
+    """Raises ContractReverted if no order has this id."""
+    found = await platform.contract("Enforcement").read("order", order_id)
+    return record_of(
+        Order,
+        found,
+        order_id=order_id,
+        kind=OrderKind(found.kind),
+        status=OrderStatus(found.status),
+        reference=found.reference_,
+    )
+
+
+async def read_orders(platform: Platform) -> list[Order]:
+    """Every order, newest first."""
+    count = await platform.contract("Enforcement").read("orderCount")
+    return [await read_order(platform, order_id) for order_id in range(count, 0, -1)]

@@ -1,0 +1,29 @@
+"""Tables for the terminal and the console."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rich.table import Table
+
+from rackstream.features.shares.reader import Pledge
+from rackstream.formatting import shares, utc
+from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.types import Address
+
+
+def pledges_table(owner: Address, pledges: Sequence[Pledge]) -> Table | str:
+    if not pledges:
+        return f"{owner} has pledged no shares."
+    table = table_of(f"Pledges of {owner}", "cluster", "to", "until", "income to")
+    numbers(table, "shares", "income of")
+    for pledge in pledges:
+        table.add_row(
+            str(pledge.cluster_id),
+            pledge.taker,
+            "released" if pledge.expires_at is None else utc(pledge.expires_at),
+            pledge.payee or "the owner",
+            shares(pledge.amount),
+            shares(pledge.assigned),
+        )
+    return table

@@ -1,0 +1,141 @@
+"""`rackstream investor` and `share issue`: who may hold shares, and who gets them."""
+
+from dataclasses import astuple, replace
+
+import pytest
+from ape import chain
+
+from rackstream.deployment.network import signer_of
+from rackstream.features.shares import plans, reader
+from rackstream.features.shares.contract import InvestorClass, investor_id_of
+from tests.support.commands import alias_of
+from tests.support.scenario import SHARE
+
+INVESTOR = investor_id_of("a", "s")
+PERSON = "--reference a --salt s --country 528 --class professional"
+
+
+@pytest.fixture
+def attestation(record, holder):
+    return record.read(
+        lambda platform: reader.new_attestation(platform, holder.address, INVESTOR, 528, 2, 86_400)
+    )
+
+
+def is_admitted(record, attestation):
+    return record.read(lambda platform: reader.is_admitted(platform, attestation))
+
+
+def test_admit__signed_by_a_provider__admits_exactly_that_investor(
+    record, life, attestation, kyc_provider
+):
+    sign = signer_of(kyc_provider).sign
+    assert not is_admitted(record, attestation)
+
+    assert record.send(kyc_provider, plans.admit, attestation, sign)
+
+    assert is_admitted(record, attestation)
+    assert not record.send(kyc_provider, plans.admit, attestation, sign)
+    assert tuple(life.system.identity.attestationOf(attestation.wallet)) == astuple(attestation)
+    for other in ({"country": 840}, {"investor_class": InvestorClass.RETAIL}, {"investor_id": bytes(16)}):
+        assert not is_admitted(record, replace(attestation, **other))
+
+
+def test_admit__twice__shows_the_terms_and_attests_again_only_to_renew(
+    terminal, life, holder, kyc_provider
+):
+    line = f"investor admit --wallet {holder.address} {PERSON}"
+
+    first = terminal.run(line, kyc_provider)
+
+    assert "Class professional, country 528, valid until 20" in first.stderr
+    assert first.stderr.count("Sign?") == 1
+    assert f"is admitted as investor 0x{INVESTOR.hex()} for 365 days" in first.stdout
+    assert terminal.json(line, kyc_provider)["steps"] == []
+    renewed = terminal.json(f"{line} --renew --days 700", kyc_provider)
+    known = life.system.identity.attestationOf(holder)
+    assert renewed["expiresAt"] == known.expiresAt == known.issuedAt + 700 * 86_400
+
+
+def test_admit__not_a_provider__is_refused_before_signing(terminal, holder, attacker):
+    said = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", attacker)
+
+    assert f"{attacker.address} is not a KYC provider" in said
+    assert "Sign?" not in said
+
+
+def test_admit__provider_with_a_delegation__names_it(terminal, life, holder, kyc_provider):
+    delegate = life.system.stablecoin.address
+    chain.provider.make_request("anvil_setCode", [kyc_provider.address, f"0xef0100{delegate[2:]}"])
+
+    said = terminal.refused(f"investor admit --wallet {holder.address} {PERSON}", kyc_provider)
+
+    assert f"has delegated to the contract {delegate} (EIP-7702)" in said
+
+
+def test_revoke__a_wallet_and_then_all__can_be_admitted_again_at_once(
+    terminal, record, life, attestation, holder, other_holder, kyc_provider, compliance
+):
+    for wallet in (holder, other_holder):
+        said = terminal.old(f"admit_investor --wallet {wallet.address} {PERSON}", kyc_provider)
+        assert "is admitted as investor" in said.stdout
+    line = f"--wallet {holder.address}"
+
+    revoked = terminal.json(f"investor revoke {line} --only-wallet", compliance)
+
+    assert revoked["wallets"] == [holder.address]
+    assert not is_admitted(record, attestation)
+    assert terminal.old(f"revoke_investor {line}", compliance, answer="n").exit_code == 1
+    assert life.system.identity.canReceive(other_holder)
+    said = terminal.old(f"revoke_investor {line} --yes", compliance).stdout
+    assert said.splitlines()[:2] == [holder.address, other_holder.address]
+    assert not life.system.identity.canReceive(other_holder)
+    terminal.ok(f"investor admit {line} {PERSON}", kyc_provider)
+    assert is_admitted(record, attestation)
+
+
+def test_revoke__unknown_wallet__is_refused(terminal, holder, compliance):
+    said = terminal.refused(f"investor revoke --wallet {holder.address}", compliance)
+
+    assert "was never admitted" in said
+
+
+def test_investor_id_of__salt_and_reference__both_count():
+    pairs = [("a", "s"), ("b", "s"), ("a", "t"), ("", "as"), ("sa", "")]
+
+    ids = {investor_id_of(reference, salt) for reference, salt in pairs}
+
+    assert len(ids) == 5
+    assert {len(investor_id) for investor_id in ids} == {16}
+
+
+def test_issue__list_run_again_and_raised__issues_the_difference(
+    terminal, life, share, issuer, holder, other_holder, tmp_path
+):
+    life.attest(holder, other_holder)
+    path = tmp_path / "list.csv"
+    path.write_text(f"key,shares\n{holder.address},3\n{alias_of(other_holder)},2\n")
+    line = f"share issue 1 --csv {path} --layout wallet=key"
+
+    issued = terminal.json(line, issuer)["issued"]
+
+    assert issued == {holder.address: 3 * SHARE, other_holder.address: 2 * SHARE}
+    share.transfer(other_holder, SHARE, sender=holder)
+    assert terminal.ok(line, issuer) == "nothing to issue: all allocations (2) are already issued\n"
+    raised = terminal.old(f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer)
+    assert raised.stdout == f"issued 2 shares of cluster 1 to {holder.address}\n"
+    assert share.totalSupply() == 7 * SHARE
+    assert "received 5 shares of cluster 1, more than its allocation of 3" in terminal.refused(line, issuer)
+
+
+def test_check_transfer__before_and_after_admission__gives_the_reason(
+    terminal, life, share, holder, other_holder
+):
+    life.issue(share, [holder], [SHARE])
+    rest = f"{holder.address} --to {other_holder.address} --shares 1"
+    reason = "The receiver is not attested to as an investor, or no longer."
+
+    assert terminal.json(f"share check-transfer 1 --owner {rest}") == {"isPossible": False, "reason": reason}
+    assert terminal.old(f"why_not --cluster 1 --from {rest}").stdout == f"{reason}\n"
+    life.attest(other_holder)
+    assert terminal.ok(f"share check-transfer 1 --owner {rest}") == "the transfer is possible\n"

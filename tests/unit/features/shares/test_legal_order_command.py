@@ -1,0 +1,130 @@
+"""`rackstream share freeze` and `rackstream legal-order`."""
+
+import json
+
+import pytest
+
+from rackstream.features.shares import plans
+from rackstream.features.shares.contract import WHOLE
+from rackstream.formatting import utc
+from tests.support.enforcement import (
+    FORCED_TRANSFER_DELAY,
+    FREEZE_SECONDS,
+    ORDER_LIFE,
+    RECOVERY_DELAY,
+    attest_replacement,
+)
+from tests.support.income import now
+from tests.support.scenario import SHARE, travel_to
+
+REFERENCE = b"\x0d" * 32
+OWNED = 10 * SHARE
+
+
+@pytest.fixture(scope="module", autouse=True)
+def owned(life, share, holder, other_holder, keeper):
+    """The holder has all shares, and the keeper is another wallet of the same investor."""
+    life.issue(share, [holder], [OWNED])
+    life.attest(other_holder)
+    attest_replacement(life, holder, keeper)
+
+
+def test_freeze__not_confirmed__expires(terminal, share, holder, transfer_agent, attacker):
+    wallet = f"1 --wallet {holder.address}"
+
+    frozen = terminal.json(f"share freeze create {wallet} --whole --reference a", transfer_agent)
+
+    until = frozen["expiresAt"]
+    assert until == now() + FREEZE_SECONDS
+    assert share.getFrozenTokens(holder) == WHOLE
+    assert f"until {utc(until)}" in terminal.refused(f"share freeze expire {wallet}", attacker)
+    travel_to(until)
+    assert terminal.old(f"freeze --cluster {wallet} --act lapse", attacker).exit_code == 0
+    assert share.getFrozenTokens(holder) == 0
+
+
+def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
+    terminal, life, share, holder, transfer_agent, trustee
+):
+    wallet = f"1 --wallet {holder.address}"
+    frozen = terminal.old(f"freeze --cluster {wallet} --shares 3 --reference a", transfer_agent)
+    assert frozen.stdout.startswith(f"3 shares of {holder.address} are frozen until 2")
+
+    assert terminal.old(f"freeze --cluster {wallet} --act confirm", trustee).exit_code == 0
+
+    state = life.system.enforcement.freezeOf(1, holder)
+    assert (state.confirmedAmount, state.expiresAt) == (3 * SHARE, 0)
+    assert "Already confirmed: 3 shares" in terminal.refused(f"share freeze confirm {wallet}", trustee)
+    assert "Only the trustee" in terminal.refused(f"share freeze lift {wallet}", transfer_agent)
+    terminal.old(f"freeze --cluster {wallet} --act lift --shares 1", trustee)
+    assert share.getFrozenTokens(holder) == SHARE
+    terminal.ok(f"share freeze lift {wallet}", trustee)
+    assert share.getFrozenTokens(holder) == 0
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [("9999 --whole", "cluster 9999 is not known"), ("1", "either --shares or --whole")],
+)
+def test_freeze__bad_input__is_refused(terminal, holder, transfer_agent, options, words):
+    line = f"share freeze create {options} --wallet {holder.address} --reference a"
+
+    assert words in terminal.refused(line, transfer_agent)
+
+
+def test_recover__confirmed_and_executed__moves_everything(
+    terminal, record, share, holder, keeper, transfer_agent, trustee, attacker
+):
+    record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
+    wallets = f"--lost {holder.address} --replacement {keeper.address}"
+
+    proposed = terminal.old(f"recover --cluster 1 {wallets} --reference 'case 7'", transfer_agent)
+
+    at = now() + RECOVERY_DELAY
+    line = f"order 1, cluster 1: everything from {holder.address} to {keeper.address}; "
+    window = f"can be executed from {utc(at)} until {utc(at + ORDER_LIFE)}\n"
+    assert proposed.stdout == f"{line}needs the trustee's confirmation, then {window}"
+    order = terminal.json("legal-order view 1")
+    assert (order["kind"], order["status"], order["amount"]) == ("recovery", "proposed", 0)
+    confirmed = terminal.run("legal-order confirm 1 --yes", trustee)
+    assert "Reference: “case 7”" in confirmed.stderr
+    assert confirmed.stdout == f"{line}confirmed, {window}"
+    assert f"executed from {utc(at)}" in terminal.refused("legal-order execute 1", attacker)
+    travel_to(at)
+    assert terminal.old("order --execute 1", attacker).stdout == f"{line}executed\n"
+    assert terminal.old("order").stdout == f"{line}executed\n"
+    assert share.balanceOf(keeper) == OWNED
+
+
+def test_transfer__frozen_shares__waits_and_can_be_cancelled(
+    terminal, record, holder, other_holder, transfer_agent, trustee
+):
+    record.send(transfer_agent, plans.freeze, 1, holder.address, 4 * SHARE, REFERENCE)
+    parties = f"{holder.address} --to {other_holder.address} --reference a"
+    assert terminal.old("order").stdout == ""
+
+    first = terminal.old(f"force_transfer --cluster 1 --from {parties} --shares 2.5", transfer_agent)
+    second = terminal.json(f"legal-order transfer 1 --owner {parties} --shares 1", transfer_agent)
+
+    assert f": 2.5 shares from {holder.address} to {other_holder.address}; needs" in first.stdout
+    assert second["order"]["kind"] == "forced_transfer"
+    assert second["order"]["executableAt"] == now() + FORCED_TRANSFER_DELAY
+    assert [order["orderId"] for order in terminal.json("legal-order list")["orders"]] == [2, 1]
+    assert terminal.ok("legal-order cancel 2", trustee).endswith("; cancelled\n")
+    assert "There is no order 3" in terminal.refused("legal-order view 3")
+
+
+def test_confirm__trustee_that_signs_elsewhere__gets_a_batch(
+    terminal, record, life, holder, keeper, transfer_agent, trustee, tmp_path
+):
+    record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
+    record.send(transfer_agent, plans.propose_recovery, 1, holder.address, keeper.address, REFERENCE)
+    path = tmp_path / "batch.json"
+
+    terminal.ok(f"legal-order confirm 1 --from {trustee.address} --safe-batch {path}")
+
+    (call,) = json.loads(path.read_text())["transactions"]
+    enforcement = life.system.enforcement
+    assert call["to"] == enforcement.address
+    assert bytes.fromhex(call["data"][2:]) == enforcement.confirmOrder.encode_input(1)
+    assert terminal.json("legal-order view 1")["status"] == "proposed"

@@ -1,0 +1,111 @@
+"""`rackstream share limits`."""
+
+import pytest
+
+from rackstream.errors import OutOfRange
+from rackstream.features.shares.contract import HoldingLimits, InvestorClass
+from rackstream.features.shares.plans import LimitChange
+from rackstream.formatting import parse_utc, utc
+from tests.support.income import now
+from tests.support.scenario import SHARE, travel_to
+
+WEEK = 7 * 86_400
+
+
+@pytest.fixture
+def limits(terminal, share, issuer):
+    """Runs a verb and returns its lines."""
+
+    def run(verb, options="", account=issuer):
+        return terminal.ok(f"share limits {verb} 1 --yes {options}", account).splitlines()
+
+    return run
+
+
+def test_set__nothing_issued__is_in_force_at_once(terminal, limits):
+    assert terminal.ok("share limits view 1") == "investors in cluster 1: 0\nin force: no limits\n"
+
+    lines = limits(
+        "set",
+        "--min-shares 2.5 --max-shares 100 --max-holders 50 --lock-retail 2099-01-01T12:00"
+        " --exclude 276 --exclude 528",
+    )
+
+    assert lines[1:] == [
+        "in force: at least 2.5 shares per investor; at most 100 shares per investor;"
+        " at most 50 investors; retail investors locked until 2099-01-02 00:00 UTC;"
+        " countries excluded: 276, 528",
+    ]
+    assert limits("set", "--max-shares 0 --admit 276")[1] == (
+        "in force: at least 2.5 shares per investor; at most 50 investors;"
+        " retail investors locked until 2099-01-02 00:00 UTC; countries excluded: 528"
+    )
+    rules = terminal.json("share limits view 1")
+    assert (rules["limits"]["maxHolders"], rules["excludedCountries"]) == (50, [528])
+
+
+def test_set__tighter_with_shares_issued__waits_for_its_notice(
+    terminal, limits, life, share, holder, keeper
+):
+    life.issue(share, [holder], [10 * SHARE])
+
+    holders, in_force, scheduled = limits("set", "--min-shares 1")
+
+    at = now() + WEEK
+    assert (holders, in_force) == ("investors in cluster 1: 1", "in force: no limits")
+    assert scheduled.startswith(f"scheduled, can be applied from {utc(at)} (`rackstream share limits apply 1")
+    assert f"can be applied from {utc(at)}" in terminal.refused("share limits apply 1", keeper)
+    travel_to(at)
+    assert limits("apply", account=keeper)[1:] == ["in force: at least 1 shares per investor"]
+
+
+def test_set__another_limit_in_the_meantime__keeps_what_was_scheduled(limits, life, share, holder):
+    life.issue(share, [holder], [10 * SHARE])
+    limits("set", "--min-shares 1 --exclude 276 --exclude 250")
+
+    lines = limits("set", "--max-holders 9 --exclude 528 --admit 250")
+
+    assert [line.partition("`): ")[2] for line in lines[2:]] == [
+        "at least 1 shares per investor; at most 9 investors; countries excluded",
+        "countries excluded: 276, 528",
+    ]
+    assert limits("set", "--admit 250")[3].endswith("countries excluded: 276, 528")
+    assert limits("cancel") == ["investors in cluster 1: 1", "in force: no limits"]
+
+
+def test_set__no_change__sends_nothing(terminal, limits, issuer):
+    limits("set", "--max-holders 9")
+
+    assert terminal.json("share limits set 1 --max-holders 9", issuer)["steps"] == []
+    assert "name a limit to change" in terminal.refused("share limits set 1", issuer)
+
+
+def test_limits__old_spelling__sets_withdraws_and_applies(terminal, life, share, issuer, holder):
+    life.issue(share, [holder], [10 * SHARE])
+
+    def run(options):
+        return terminal.old(f"limits --cluster 1 {options}", issuer).stdout
+
+    assert run("--max-holders 5 --withdraw") == "investors in cluster 1: 1\nin force: no limits\n"
+    scheduled = run("--max-holders 9 --exclude 408")
+    assert "(--apply): at most 9 investors; countries excluded\n" in scheduled
+    assert "(--apply): countries excluded: 408\n" in scheduled
+    assert run("") == scheduled
+    travel_to(now() + WEEK)
+    assert run("--apply").endswith("in force: at most 9 investors; countries excluded: 408\n")
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        (LimitChange(min_holding=2**64), "minimum holding is 18446744073709551616"),
+        (LimitChange(max_holding=2**64), "maximum holding is 18446744073709551616"),
+        (
+            LimitChange(locked_until={InvestorClass.RETAIL: parse_utc("2149-06-06T00:00:01")}),
+            "day of a lock-up is 65536, must be 0 to 65535",
+        ),
+    ],
+)
+def test_applied_to__more_than_the_contract_can_store__is_refused(change, words):
+    with pytest.raises(OutOfRange, match=words):
+        change.applied_to(HoldingLimits(0, 0, 0, (0, 0, 0), False))

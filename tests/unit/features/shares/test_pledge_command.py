@@ -1,0 +1,108 @@
+"""`rackstream pledge`."""
+
+import pytest
+
+from rackstream.errors import ContractReverted
+from rackstream.features.shares import plans, reader
+from rackstream.formatting import utc
+from tests.support.enforcement import DAY, let_take
+from tests.support.income import now
+from tests.support.scenario import SHARE, travel_to
+
+OWNED = 10 * SHARE
+
+
+@pytest.fixture(scope="module", autouse=True)
+def owned(life, share, admin, holder, keeper, relayer):
+    """The holder has all shares. The keeper and the relayer are takers."""
+    life.issue(share, [holder], [OWNED])
+    let_take(life, admin, keeper, relayer)
+
+
+def pledges_of(record, owner):
+    return record.read(lambda platform: reader.read_pledges(platform, owner.address))
+
+
+def test_allow_taker__twice__is_done_once(terminal, admin, holder, attacker):
+    create = f"pledge create 1 --taker {attacker.address} --shares 1"
+    allow = f"pledge allow-taker --taker {attacker.address}"
+    assert "has not allowed this taker" in terminal.refused(create, holder)
+    assert len(terminal.json(f"{allow} --from {admin.address}")["steps"]) == 1
+
+    assert "can now" in terminal.old(f"admit_taker --taker {attacker.address}", admin).stdout
+
+    assert terminal.json(allow, admin)["steps"] == []
+    assert terminal.json(create, holder)["pledged"] == SHARE
+
+
+def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder, keeper):
+    line = f"pledge create 1 --taker {keeper.address} --shares 1"
+    terminal.ok(line, holder)
+
+    assert "already pledged 1 shares" in terminal.refused(line, holder)
+    again = terminal.json(f"{line} --again --until 2099-01-01", holder)
+    old = terminal.old(f"encumber --cluster 1 --taker {keeper.address} --shares 1", holder)
+
+    # A date does not shorten a pledge without an end, and the owner is told.
+    assert again["terms"][0].startswith("Until it releases them")
+    assert old.stdout == f"3 shares of {holder.address} are pledged to {keeper.address}\n"
+    assert pledges_of(record, holder) == [reader.Pledge(1, keeper.address, 3 * SHARE, 0, None, None)]
+    assert share.availableBalanceOf(holder) == OWNED - 3 * SHARE
+
+
+def test_create__with_an_assignment__does_both_or_nothing(terminal, holder, other_holder, keeper):
+    line = f"pledge create 1 --taker {keeper.address} --shares 8 --payee {other_holder.address}"
+    assert "need each other" in terminal.refused(line, holder)
+    assert "at most the 8 unassigned shares" in terminal.refused(f"{line} --assign 9", holder)
+
+    said = terminal.ok(f"{line} --assign 5", holder)
+
+    assert f"the income of 5 of them goes to {other_holder.address}" in said
+    assert terminal.json("pledge list", holder)["pledges"] == [
+        {
+            "clusterId": 1,
+            "taker": keeper.address,
+            "amount": 8 * SHARE,
+            "assigned": 5 * SHARE,
+            "expiresAt": None,
+            "payee": other_holder.address,
+        }
+    ]
+
+
+def test_release__expired_pledge__is_open_to_anybody(terminal, record, holder, keeper, attacker):
+    ends = now() + DAY
+    record.send(holder, plans.pledge, 1, keeper.address, SHARE, until=ends)
+    line = f"pledge release 1 --owner {holder.address} --expired {keeper.address}"
+
+    assert pledges_of(record, holder)[0].expires_at == ends
+    assert f"lasts until {utc(ends)}" in terminal.refused(line, attacker)
+    travel_to(ends)
+    assert terminal.json(line, attacker)["released"] == SHARE
+    assert pledges_of(record, holder) == []
+
+
+def test_pledge__until_the_past__is_refused(record, holder, keeper):
+    with pytest.raises(ContractReverted, match=r"ClusterShare_ExpiryInPast\(expiresAt=1,"):
+        record.send(holder, plans.pledge, 1, keeper.address, SHARE, until=1)
+
+
+def test_read_pledges__two_takers__lists_the_oldest_first(record, holder, keeper, relayer):
+    record.send(holder, plans.pledge, 1, relayer.address, SHARE)
+    record.send(holder, plans.pledge, 1, keeper.address, 2 * SHARE)
+
+    found = [(pledge.taker, pledge.amount) for pledge in pledges_of(record, holder)]
+
+    assert found == [(relayer.address, SHARE), (keeper.address, 2 * SHARE)]
+
+
+def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder, keeper):
+    record.send(holder, plans.pledge, 1, keeper.address, 3 * SHARE)
+    line = f"pledge release 1 --owner {holder.address}"
+
+    assert terminal.json(f"{line} --shares 1", keeper)["released"] == SHARE
+    rest = terminal.old(f"release --cluster 1 --owner {holder.address}", keeper)
+
+    assert rest.stdout == f"2 shares of {holder.address} released\n"
+    assert share.availableBalanceOf(holder) == OWNED
+    assert f"no shares to {keeper.address}" in terminal.refused(line, keeper)
