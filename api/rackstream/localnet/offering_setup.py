@@ -12,6 +12,7 @@ from ape import accounts, chain
 from ape.api import AccountAPI
 
 from rackstream.chain.explain import explain
+from rackstream.chain.views import Attestation
 from rackstream.deployment.financing_contracts import offering_of, vehicle_of
 from rackstream.deployment.network import newest_time
 from rackstream.deployment.record import Record
@@ -29,14 +30,13 @@ from rackstream.features.clusters.offering_terms import (
 from rackstream.features.offerings import creation, plans
 from rackstream.features.offerings.contract import OfferingTotals
 from rackstream.features.offerings.reader.terms import read_offering
+from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.formatting import SECONDS_A_DAY, dollars, percent
 from rackstream.localnet import dev_accounts, local_financing
+from rackstream.localnet.admission import attest
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, LocalFinancing
 from rackstream.localnet.reporter_setup import account_of
-from rackstream.chain.views import Attestation
-from rackstream.features.shares.contract import InvestorClass, investor_id_of
-from rackstream.localnet.admission import attest
 from rackstream.operations.lending import borrowing, consents, loans
 from rackstream.types import BPS, Address
 
@@ -56,7 +56,9 @@ def admit(system: System, investor: Account, country: int = _COUNTRY) -> None:
         investor.address,
         investor_id_of(investor.name, "a demo keeps no secrets"),
         country,
-        InvestorClass.INSTITUTION if investor == dev_accounts.HOLDERS[0] else InvestorClass.PROFESSIONAL,
+        InvestorClass.INSTITUTION
+        if investor == dev_accounts.HOLDERS[0]
+        else InvestorClass.PROFESSIONAL,
         now,
         now + _ATTESTED_SECONDS,
     )

@@ -182,10 +182,10 @@ def _spec(plan: LifePlan) -> dict[str, bytes | int]:
 
 
 def _admit(system: System, accounts: Sequence[Account], issued_at: int) -> None:
-    from rackstream.localnet.reporter_setup import account_of
     from rackstream.chain.views import Attestation
     from rackstream.features.shares.contract import InvestorClass, investor_id_of
     from rackstream.localnet.admission import attest
+    from rackstream.localnet.reporter_setup import account_of
 
     for account in accounts:
         investor = investor_id_of(account.name, "a scenario keeps no secrets")

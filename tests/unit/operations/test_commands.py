@@ -26,8 +26,6 @@ from rackstream.localnet.command import cli as up
 from rackstream.localnet.options import price_option
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.commands import (
-    encumber,
-    issue_shares,
     pay,
     quote,
 )
@@ -116,7 +114,9 @@ def test_wallet__neither__is_refused(text: str) -> None:
         Wallet().convert(text, None, None)
 
 
-@pytest.mark.parametrize("command", [demo, up, issue_shares.cli, old_command("register_cluster")])
+@pytest.mark.parametrize(
+    "command", [demo, up, old_command("issue_shares"), old_command("register_cluster")]
+)
 def test_input_file__home_directory__is_expanded(
     command: click.Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -142,7 +142,7 @@ def test_six_decimals__number__is_in_millionths() -> None:
     [
         (pay.cli, "--dollars"),
         (quote.cli, "--input"),
-        (encumber.cli, "--shares"),
+        (old_command("encumber"), "--shares"),
         (click.command(price_option(lambda price_usd6: None)), "--price"),
     ],
 )

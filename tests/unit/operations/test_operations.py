@@ -19,7 +19,8 @@ from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.operations import clusters, income, orders
+from rackstream.features.shares.contract import WHOLE
+from rackstream.operations import clusters, income
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
 
@@ -381,7 +382,7 @@ def test_claim_many__one_that_cannot_pay__is_said_after_all_others_are_paid(
 ) -> None:
     first, _ = both
     clusters.appoint(system, roles.TRANSFER_AGENT, first, transfer_agent.address, issuer)
-    orders.freeze(system, first, holder.address, orders.WHOLE, b"\x0d" * 32, transfer_agent)
+    system.enforcement.freeze(first, holder, WHOLE, b"\x0d" * 32, sender=transfer_agent)
     monkeypatch.setattr(income, "CLAIMS_AT_ONCE", 1)
     words = f"cluster {first} could not pay {holder.address}: ClusterShare_IncomeFrozen"
 

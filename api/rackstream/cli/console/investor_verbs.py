@@ -32,6 +32,7 @@ from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.errors import NotFound, UnknownCluster
 from rackstream.features.share_loans.messages import describe_phase
 from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.shares.contract import WHOLE
 from rackstream.formatting import dollars, percent, shares, units
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.tables import (
@@ -45,7 +46,6 @@ from rackstream.kit.cli.tables import (
 from rackstream.operations import sweeps
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.income import claim_many
-from rackstream.features.shares.contract import WHOLE
 from rackstream.statement.files import kind_of, write
 from rackstream.types import LOCAL_CHAIN_ID, Address
 

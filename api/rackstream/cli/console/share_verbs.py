@@ -69,17 +69,37 @@ class ShareVerbs:
         until: str | None = None,
     ) -> None:
         """Pledge shares of `who` to a module, until a date in UTC (`until`) or its release."""
-        self._call(pledges.create, account=account_of(who), cluster_id=cluster_id, taker=address_of(taker), amount=parse_amount(amount, "amount"), until=None if until is None else _moment(until), again=True)
+        self._call(
+            pledges.create,
+            account=account_of(who),
+            cluster_id=cluster_id,
+            taker=address_of(taker),
+            amount=parse_amount(amount, "amount"),
+            until=None if until is None else _moment(until),
+            again=True,
+        )
 
     def release(
         self, cluster_id: int, owner: object, amount: object = None, who: object = None
     ) -> None:
         """As the taker `who`, release shares that an owner pledged (default: all)."""
-        self._call(pledges.release, account=account_of(who), cluster_id=cluster_id, owner=address_of(owner), amount=None if amount is None else parse_amount(amount, "amount"))
+        self._call(
+            pledges.release,
+            account=account_of(who),
+            cluster_id=cluster_id,
+            owner=address_of(owner),
+            amount=None if amount is None else parse_amount(amount, "amount"),
+        )
 
     def why_not(self, cluster_id: int, sender: object, receiver: object, amount: object) -> None:
         """Why shares cannot be transferred from one wallet to another now."""
-        self._call(shares.check_transfer, cluster_id=cluster_id, owner=address_of(sender), to=address_of(receiver), amount=parse_amount(amount, "amount"))
+        self._call(
+            shares.check_transfer,
+            cluster_id=cluster_id,
+            owner=address_of(sender),
+            to=address_of(receiver),
+            amount=parse_amount(amount, "amount"),
+        )
 
     def freeze(
         self,
@@ -90,7 +110,15 @@ class ShareVerbs:
         who: object = None,
     ) -> None:
         """As transfer agent `who`, freeze a holder's shares: `amount`, or all and their income."""
-        self._call(shares.create_freeze, account=account_of(who), cluster_id=cluster_id, wallet=address_of(holder), amount=None if amount is None else parse_amount(amount, "amount"), whole=amount is None, reference=_reference(reference))
+        self._call(
+            shares.create_freeze,
+            account=account_of(who),
+            cluster_id=cluster_id,
+            wallet=address_of(holder),
+            amount=None if amount is None else parse_amount(amount, "amount"),
+            whole=amount is None,
+            reference=_reference(reference),
+        )
 
     def recover(
         self,
@@ -101,7 +129,14 @@ class ShareVerbs:
         who: object = None,
     ) -> None:
         """As transfer agent `who`, propose to move everything from a lost wallet to a new one."""
-        self._call(orders.recover, account=account_of(who), cluster_id=cluster_id, lost=address_of(lost), replacement=address_of(replacement), reference=_reference(reference))
+        self._call(
+            orders.recover,
+            account=account_of(who),
+            cluster_id=cluster_id,
+            lost=address_of(lost),
+            replacement=address_of(replacement),
+            reference=_reference(reference),
+        )
 
     def orders(self) -> None:
         """All proposed forced transfers and recoveries, with their state."""

@@ -93,7 +93,9 @@ async def freeze(
     elif reference is None:
         raise click.UsageError("--reference is required, and either --shares or --whole")
     else:
-        await shares.create_freeze.call(run, amount=amount, whole=whole, reference=reference, **holder)
+        await shares.create_freeze.call(
+            run, amount=amount, whole=whole, reference=reference, **holder
+        )
 
 
 @old("force_transfer", signer="the cluster's transfer agent")
@@ -104,7 +106,10 @@ async def force_transfer(run: Run, **options: Any) -> None:
     await orders.transfer.call(run, **options)
 
 
-@old("order", signer="to confirm the trustee, to cancel trustee or transfer agent, to execute anybody")
+@old(
+    "order",
+    signer="to confirm the trustee, to cancel trustee or transfer agent, to execute anybody",
+)
 @click.option("--confirm", type=ID, metavar="ID", help="Confirm the order with this id.")
 @click.option("--cancel", type=ID, metavar="ID", help="Cancel it.")
 @click.option("--execute", type=ID, metavar="ID", help="Execute it after its waiting time.")

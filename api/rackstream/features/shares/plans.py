@@ -49,7 +49,9 @@ async def admit(
     text = f"Admit {attestation.wallet} as an investor."
     try:
         # The contract checks the signature last, so this finds every other refusal.
-        await simulate(platform, [identity.step("attest", struct, provider, b"", text=text)], provider)
+        await simulate(
+            platform, [identity.step("attest", struct, provider, b"", text=text)], provider
+        )
     except ContractReverted as refusal:
         if refusal.name != "IdentityRegistry_BadSignature":
             raise
@@ -102,7 +104,9 @@ async def issue(
         if issued[wallet] < allocation:
             missing[wallet] = allocation - issued[wallet]
     if not missing:
-        return Plan(note=f"nothing to issue: all allocations ({len(allocations)}) are already issued")
+        return Plan(
+            note=f"nothing to issue: all allocations ({len(allocations)}) are already issued"
+        )
     share = await platform.share(cluster_id)
     text = (
         f"Issue {shares(sum(missing.values()))} shares of cluster {cluster_id} to"
@@ -233,7 +237,9 @@ async def pledge(
         ends_at = max(held.expires_at, until or 0)
         done_before = f"You have already pledged {shares(held.amount)} shares to {taker}."
     end = "it releases them" if ends_at == NEVER else utc(ends_at)
-    terms = [f"Until {end}, you cannot move these shares, and the taker can deliver them to others."]
+    terms = [
+        f"Until {end}, you cannot move these shares, and the taker can deliver them to others."
+    ]
     if assignment is not None:
         units, payee = assignment
         text = f"Assign the income of {shares(units)} of them to {payee}."
@@ -353,4 +359,6 @@ async def _enforce(
     platform: Platform, function: str, cluster_id: int, *arguments: object, text: str
 ) -> Plan:
     await platform.cluster(cluster_id)
-    return Plan.of(platform.contract("Enforcement").step(function, cluster_id, *arguments, text=text))
+    return Plan.of(
+        platform.contract("Enforcement").step(function, cluster_id, *arguments, text=text)
+    )

@@ -37,7 +37,11 @@ def test_admit__signed_by_a_provider__admits_exactly_that_investor(
     assert is_admitted(record, attestation)
     assert not record.send(kyc_provider, plans.admit, attestation, sign)
     assert tuple(life.system.identity.attestationOf(attestation.wallet)) == astuple(attestation)
-    for other in ({"country": 840}, {"investor_class": InvestorClass.RETAIL}, {"investor_id": bytes(16)}):
+    for other in (
+        {"country": 840},
+        {"investor_class": InvestorClass.RETAIL},
+        {"investor_id": bytes(16)},
+    ):
         assert not is_admitted(record, replace(attestation, **other))
 
 
@@ -125,7 +129,9 @@ def test_issue__list_run_again_and_raised__issues_the_difference(
     raised = terminal.old(f"issue_shares --cluster 1 --to {holder.address} --shares 5", issuer)
     assert raised.stdout == f"issued 2 shares of cluster 1 to {holder.address}\n"
     assert share.totalSupply() == 7 * SHARE
-    assert "received 5 shares of cluster 1, more than its allocation of 3" in terminal.refused(line, issuer)
+    assert "received 5 shares of cluster 1, more than its allocation of 3" in terminal.refused(
+        line, issuer
+    )
 
 
 def test_check_transfer__before_and_after_admission__gives_the_reason(
@@ -135,7 +141,10 @@ def test_check_transfer__before_and_after_admission__gives_the_reason(
     rest = f"{holder.address} --to {other_holder.address} --shares 1"
     reason = "The receiver is not attested to as an investor, or no longer."
 
-    assert terminal.json(f"share check-transfer 1 --owner {rest}") == {"isPossible": False, "reason": reason}
+    assert terminal.json(f"share check-transfer 1 --owner {rest}") == {
+        "isPossible": False,
+        "reason": reason,
+    }
     assert terminal.old(f"why_not --cluster 1 --from {rest}").stdout == f"{reason}\n"
     life.attest(other_holder)
     assert terminal.ok(f"share check-transfer 1 --owner {rest}") == "the transfer is possible\n"

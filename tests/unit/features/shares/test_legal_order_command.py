@@ -54,7 +54,9 @@ def test_freeze__confirmed__stands_until_the_trustee_lifts_it(
 
     state = life.system.enforcement.freezeOf(1, holder)
     assert (state.confirmedAmount, state.expiresAt) == (3 * SHARE, 0)
-    assert "Already confirmed: 3 shares" in terminal.refused(f"share freeze confirm {wallet}", trustee)
+    assert "Already confirmed: 3 shares" in terminal.refused(
+        f"share freeze confirm {wallet}", trustee
+    )
     assert "Only the trustee" in terminal.refused(f"share freeze lift {wallet}", transfer_agent)
     terminal.old(f"freeze --cluster {wallet} --act lift --shares 1", trustee)
     assert share.getFrozenTokens(holder) == SHARE
@@ -103,7 +105,9 @@ def test_transfer__frozen_shares__waits_and_can_be_cancelled(
     parties = f"{holder.address} --to {other_holder.address} --reference a"
     assert terminal.old("order").stdout == ""
 
-    first = terminal.old(f"force_transfer --cluster 1 --from {parties} --shares 2.5", transfer_agent)
+    first = terminal.old(
+        f"force_transfer --cluster 1 --from {parties} --shares 2.5", transfer_agent
+    )
     second = terminal.json(f"legal-order transfer 1 --owner {parties} --shares 1", transfer_agent)
 
     assert f": 2.5 shares from {holder.address} to {other_holder.address}; needs" in first.stdout
@@ -118,7 +122,9 @@ def test_confirm__trustee_that_signs_elsewhere__gets_a_batch(
     terminal, record, life, holder, keeper, transfer_agent, trustee, tmp_path
 ):
     record.send(transfer_agent, plans.freeze, 1, holder.address, WHOLE, REFERENCE)
-    record.send(transfer_agent, plans.propose_recovery, 1, holder.address, keeper.address, REFERENCE)
+    record.send(
+        transfer_agent, plans.propose_recovery, 1, holder.address, keeper.address, REFERENCE
+    )
     path = tmp_path / "batch.json"
 
     terminal.ok(f"legal-order confirm 1 --from {trustee.address} --safe-batch {path}")

@@ -53,7 +53,9 @@ def test_set__tighter_with_shares_issued__waits_for_its_notice(
 
     at = now() + WEEK
     assert (holders, in_force) == ("investors in cluster 1: 1", "in force: no limits")
-    assert scheduled.startswith(f"scheduled, can be applied from {utc(at)} (`rackstream share limits apply 1")
+    assert scheduled.startswith(
+        f"scheduled, can be applied from {utc(at)} (`rackstream share limits apply 1"
+    )
     assert f"can be applied from {utc(at)}" in terminal.refused("share limits apply 1", keeper)
     travel_to(at)
     assert limits("apply", account=keeper)[1:] == ["in force: at least 1 shares per investor"]

@@ -5,9 +5,9 @@ import pytest
 from rackstream.errors import ContractReverted
 from rackstream.features.shares import plans, reader
 from rackstream.formatting import utc
-from tests.support.enforcement import DAY, let_take
+from tests.support.enforcement import DAY, let_take, open_registered_share
 from tests.support.income import now
-from tests.support.scenario import SHARE, travel_to
+from tests.support.scenario import SHARE, USD, travel_to
 
 OWNED = 10 * SHARE
 
@@ -46,7 +46,9 @@ def test_create__twice__adds_up_only_when_asked(terminal, record, share, holder,
     # A date does not shorten a pledge without an end, and the owner is told.
     assert again["terms"][0].startswith("Until it releases them")
     assert old.stdout == f"3 shares of {holder.address} are pledged to {keeper.address}\n"
-    assert pledges_of(record, holder) == [reader.Pledge(1, keeper.address, 3 * SHARE, 0, None, None)]
+    assert pledges_of(record, holder) == [
+        reader.Pledge(1, keeper.address, 3 * SHARE, 0, None, None)
+    ]
     assert share.availableBalanceOf(holder) == OWNED - 3 * SHARE
 
 
@@ -106,3 +108,23 @@ def test_release__a_part_and_the_rest__frees_all(terminal, record, share, holder
     assert rest.stdout == f"2 shares of {holder.address} released\n"
     assert share.availableBalanceOf(holder) == OWNED
     assert f"no shares to {keeper.address}" in terminal.refused(line, keeper)
+
+
+def test_pledge__assigned_income__goes_to_the_payee_until_released(
+    record, life, holder, other_holder, keeper, customer
+):
+    ground = open_registered_share(life, customer)
+    share, cluster_id, coin = ground.share, ground.cluster_id, life.system.stablecoin
+    life.issue(share, [holder], [OWNED])
+    assignment = 5 * SHARE, other_holder.address
+    record.send(holder, plans.pledge, cluster_id, keeper.address, 8 * SHARE, assignment=assignment)
+
+    share.fund(100 * USD, sender=customer)
+    travel_to(now() + 2 * DAY)
+    record.send(keeper, plans.release, cluster_id, holder.address)
+    share.fund(100 * USD, sender=customer)
+    travel_to(now() + 2 * DAY)
+
+    share.claimAssigned(holder, other_holder, sender=keeper)
+    assert coin.balanceOf(other_holder) == 50 * USD - 1
+    assert share.claimableUsd6(holder) in (150 * USD - 1, 150 * USD)

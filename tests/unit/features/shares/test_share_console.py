@@ -10,11 +10,9 @@ import pytest
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.chain import roles
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.deployment.record import Record
 from rackstream.formatting import utc
-from rackstream.operations import clusters
 from tests.support.enforcement import (
     DAY,
     FREEZE_SECONDS,
@@ -190,7 +188,10 @@ def test_recover__confirmed_and_executed__is_told_at_every_step(
     assert refused == f"The order can be executed from {utc(at)}."
     travel_to(at + DAY)
     assert shown("execute", 1, who=attacker) == f"{line}executed"
-    assert life.system.share_at(life.system.registry.cluster(1).share).balanceOf(relayer) == 300 * SHARE
+    assert (
+        life.system.share_at(life.system.registry.cluster(1).share).balanceOf(relayer)
+        == 300 * SHARE
+    )
 
 
 @pytest.mark.parametrize("verb", ["confirm", "execute"])

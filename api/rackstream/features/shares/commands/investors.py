@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import (
+    Wallet,
+)
 
 if TYPE_CHECKING:
-    from rackstream.chain.plan import Plan
-    from rackstream.features.shares.plans import OrderAction
     from rackstream.kit.cli.run import Run
-    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 investor = Noun("investor", "Admit wallets as investors, so that they can receive shares.")
@@ -23,7 +21,9 @@ investor = Noun("investor", "Admit wallets as investors, so that they can receiv
 @investor.sends("admit", signer="a KYC provider")
 @click.option("--wallet", type=Wallet(), required=True, help="The investor's wallet.")
 @click.option(
-    "--investor-id", metavar="HEX", help="The investor's id, 16 bytes. Or use --reference and --salt."
+    "--investor-id",
+    metavar="HEX",
+    help="The investor's id, 16 bytes. Or use --reference and --salt.",
 )
 @click.option("--reference", help="The provider's reference for the investor; hashed with --salt.")
 @click.option(

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import (
+    DOCUMENT_HELP,
+    ID,
+    Reference,
+    SixDecimals,
+    Wallet,
+    cluster_argument,
+)
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
     from rackstream.features.shares.plans import OrderAction
     from rackstream.kit.cli.run import Run
-    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 legal_order = Noun("legal-order", "Move frozen shares by legal order, and recover lost wallets.")
@@ -66,7 +71,9 @@ async def transfer(
 @legal_order.sends("recover", signer="the cluster's transfer agent")
 @cluster_argument
 @click.option("--lost", type=Wallet(), required=True, help="Wallet whose key is lost.")
-@click.option("--replacement", type=Wallet(), required=True, help="Another wallet of the same investor.")
+@click.option(
+    "--replacement", type=Wallet(), required=True, help="Another wallet of the same investor."
+)
 @_reference_option
 async def recover(
     run: Run, cluster_id: int, lost: Address, replacement: Address, reference: bytes

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import (
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
 
 if TYPE_CHECKING:
-    from rackstream.chain.plan import Plan
-    from rackstream.features.shares.plans import OrderAction
     from rackstream.kit.cli.run import Run
-    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 pledge = Noun("pledge", "Pledge shares to a contract, and assign their income.")
@@ -35,11 +37,18 @@ async def list_pledges(run: Run, owner: Address | None) -> None:
 @pledge.sends("create", signer="the owner of the shares")
 @cluster_argument
 @click.option(
-    "--taker", type=Wallet(), required=True, help="The contract. It can deliver the shares to others."
+    "--taker",
+    type=Wallet(),
+    required=True,
+    help="The contract. It can deliver the shares to others.",
 )
 @click.option("--shares", "amount", type=SixDecimals(), required=True, help="Number of shares.")
-@click.option("--until", type=UtcTime(), help="Expiry in UTC. Default: until the taker releases them.")
-@click.option("--assign", type=SixDecimals(), help="Number of these shares whose income goes to --payee.")
+@click.option(
+    "--until", type=UtcTime(), help="Expiry in UTC. Default: until the taker releases them."
+)
+@click.option(
+    "--assign", type=SixDecimals(), help="Number of these shares whose income goes to --payee."
+)
 @click.option("--payee", type=Wallet(), help="Who receives the assigned income.")
 @again_option
 async def create(
@@ -60,7 +69,9 @@ async def create(
         raise click.UsageError("--assign and --payee need each other")
     platform, owner = run.platform, run.address
     assignment = None if assign is None or payee is None else (assign, payee)
-    plan = await plans.pledge(platform, owner, cluster_id, taker, amount, until=until, assignment=assignment)
+    plan = await plans.pledge(
+        platform, owner, cluster_id, taker, amount, until=until, assignment=assignment
+    )
     await run.send(plan, again=again)
     total = (await (await platform.share(cluster_id)).encumbrance_of(owner, taker)).amount
     run.say(f"{shares(total)} shares of {owner} are pledged to {taker}", pledged=total)

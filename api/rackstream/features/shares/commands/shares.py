@@ -8,11 +8,18 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import DOCUMENT_HELP, ID, InputFile, Reference, SixDecimals, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import (
+    DOCUMENT_HELP,
+    InputFile,
+    Reference,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    cluster_argument,
+)
 from rackstream.tables.options import layout_option
 
 if TYPE_CHECKING:
-    from rackstream.chain.plan import Plan
     from rackstream.features.shares.plans import LimitChange
     from rackstream.kit.cli.run import Run
     from rackstream.tables.layout import Layout
@@ -98,15 +105,24 @@ async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None
 @limits.sends("set", signer="the cluster's issuer")
 @cluster_argument
 @click.option("--min-shares", type=SixDecimals(), help="Minimum holding of an investor.")
-@click.option("--max-shares", type=SixDecimals(), help="Maximum holding of an investor. 0: no limit.")
 @click.option(
-    "--max-holders", type=click.IntRange(0, 2**32 - 1), help="Maximum number of investors. 0: no limit."
+    "--max-shares", type=SixDecimals(), help="Maximum holding of an investor. 0: no limit."
 )
-@click.option("--lock-retail", type=UtcTime(), help="Retail investors cannot send before this date.")
+@click.option(
+    "--max-holders",
+    type=click.IntRange(0, 2**32 - 1),
+    help="Maximum number of investors. 0: no limit.",
+)
+@click.option(
+    "--lock-retail", type=UtcTime(), help="Retail investors cannot send before this date."
+)
 @click.option("--lock-professional", type=UtcTime(), help="The same for professional investors.")
 @click.option("--lock-institution", type=UtcTime(), help="The same for institutions.")
 @click.option(
-    "--exclude", multiple=True, type=_COUNTRY, help="Country to exclude, as ISO 3166-1 number. Repeatable."
+    "--exclude",
+    multiple=True,
+    type=_COUNTRY,
+    help="Country to exclude, as ISO 3166-1 number. Repeatable.",
 )
 @click.option("--admit", multiple=True, type=_COUNTRY, help="Country to admit again. Repeatable.")
 async def set_limits(run: Run, cluster_id: int, **options: Any) -> None:
@@ -186,7 +202,9 @@ async def create_freeze(
     sent = await run.send(
         await plans.freeze(run.platform, run.address, cluster_id, wallet, frozen, reference)
     )
-    until = sent.events(run.platform.contract("Enforcement"), "AccountFrozen")[-1].fields["expiresAt"]
+    until = sent.events(run.platform.contract("Enforcement"), "AccountFrozen")[-1].fields[
+        "expiresAt"
+    ]
     run.say(
         f"{messages.describe_frozen(frozen)} of {wallet} are frozen until {utc(until)}, or until"
         " lifted if the trustee confirms the freeze",
@@ -208,7 +226,9 @@ async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
 @freeze.sends("lift", signer="the transfer agent; for a confirmed freeze, the trustee")
 @cluster_argument
 @_wallet_option
-@click.option("--shares", "amount", type=SixDecimals(), default=0, help="How many stay frozen. Default: none.")
+@click.option(
+    "--shares", "amount", type=SixDecimals(), default=0, help="How many stay frozen. Default: none."
+)
 async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -> None:
     """Lift or lower a freeze."""
     from rackstream.features.shares import plans
