@@ -171,7 +171,7 @@ def encode_arguments(parameters: Sequence[AbiEntry], arguments: Sequence[object]
 _Record = TypeVar("_Record")
 
 
-def record_of(kind: type[_Record], struct: Any, **others: object) -> _Record:
+def record_of(kind: type[_Record], struct: Any, /, **others: object) -> _Record:
     """A dataclass filled from a decoded struct or event by name: `priceUsd6` fills `price_usd6`.
     `others` adds or replaces fields."""
     values = struct if isinstance(struct, Mapping) else struct._asdict()

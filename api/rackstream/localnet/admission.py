@@ -1,4 +1,4 @@
-"""Admits the investors of the local system and the scenario. The latter has no deployment record."""
+"""Admits the investors of the local system and of the scenario, which has no deployment record."""
 
 from __future__ import annotations
 

@@ -165,7 +165,7 @@ REVERTS: Final[Reverts] = {
     ),
     "HoldingRules_TooManyHolders": "The share would have {holders} holders. The limit is {limit}.",
     "HoldingRules_LockExtended": lambda error: (
-        f"Shares are issued, so a lock-up cannot be extended to {utc(error['day'] * SECONDS_A_DAY)}."
+        f"Issued shares cannot be locked longer, until {utc(error['day'] * SECONDS_A_DAY)}."
     ),
     "HoldingRules_LimitsCross": (
         "The minimum of {minimum:shares} shares is above the maximum of {maximum:shares}."
@@ -290,7 +290,7 @@ REVERTS: Final[Reverts] = {
     "HolderDesk_OwnerRecovered": (
         "All that {owner} had in cluster {clusterId} was moved to its replacement, {successor}."
     ),
-    "HolderDesk_InvalidRecipient": "Money sent to {recipient} would be lost. Choose another address.",
+    "HolderDesk_InvalidRecipient": "Money sent to {recipient} would be lost.",
     "HolderDesk_NothingToClaim": _NOTHING_TO_CLAIM,
     "HolderDesk_TooLittleGas": (
         "The transaction had too little gas. Claim again with the gas limit that your wallet"
