@@ -265,9 +265,9 @@ def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
     from rackstream.chain import roles
     from rackstream.features.clusters import plans as cluster_plans
     from rackstream.features.clusters.reader.registry import find_registered
-    from rackstream.operations import clusters
+    from rackstream.features.shares import plans as share_plans
 
-    system, actors = record.system(), accounts.test_accounts
+    actors = accounts.test_accounts
     issuer, registrar = actors[dev_accounts.ISSUER], actors[dev_accounts.REGISTRAR]
     record.send(registrar, cluster_plans.register, cluster, issuer.address)
     cluster_id = record.read(lambda platform: find_registered(platform, cluster, issuer.address))
@@ -276,7 +276,7 @@ def _hand_out_shares(record: Record, cluster: ClusterFile) -> None:
     record.send(issuer, cluster_plans.appoint, cluster_id, roles.OPERATOR, operator)
     record.send(registrar, cluster_plans.appoint, cluster_id, roles.TRUSTEE, trustee)
     allocations = {str(holder.address): whole * SHARE for holder, whole in SUBSCRIPTIONS.items()}
-    clusters.issue_shares(record, system, cluster_id, allocations, issuer)
+    record.send(issuer, share_plans.issue, cluster_id, allocations)
     record.send(issuer, cluster_plans.go_live, cluster_id)
 
 
