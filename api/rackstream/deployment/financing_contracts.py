@@ -131,13 +131,3 @@ def vehicle_of(record: Record, cluster_id: int) -> ContractInstance:
     if vehicle is None:
         raise NoVehicle(cluster_id, str(record.system().registry.issuerOf(cluster_id)))
     return vehicle
-
-
-def offered_vehicle_of(record: Record, cluster_id: int) -> ContractInstance:
-    """The Vehicle that offered the cluster's shares. Its loans are repaid even if the registrar has
-    replaced it as issuer. Raises NoVehicle.
-    """
-    address = str(offering_of(record).totalsOf(cluster_id).vehicle)
-    if not int(address, 16):
-        raise NoVehicle(cluster_id, str(record.system().registry.issuerOf(cluster_id)))
-    return instance("Vehicle", address)

@@ -13,7 +13,6 @@ from ape.api import AccountAPI
 
 from rackstream.chain.explain import explain
 from rackstream.chain.views import Attestation
-from rackstream.deployment.financing_contracts import offering_of, vehicle_of
 from rackstream.deployment.network import newest_time
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
@@ -27,6 +26,7 @@ from rackstream.features.clusters.offering_terms import (
     OfferingPlan,
     SaleTerms,
 )
+from rackstream.features.loans.plans import borrowing, consents
 from rackstream.features.offerings import creation, plans
 from rackstream.features.offerings.contract import OfferingTotals
 from rackstream.features.offerings.reader.terms import read_offering
@@ -37,7 +37,6 @@ from rackstream.localnet.admission import attest
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.local_financing import REFUNDED_SHARES, SUBSCRIPTIONS, LocalFinancing
 from rackstream.localnet.reporter_setup import account_of
-from rackstream.operations.lending import borrowing, consents, loans
 from rackstream.types import BPS, Address
 
 _COUNTRY = 528
@@ -135,8 +134,6 @@ class OfferingSetup:
     def go_live(self) -> LocalFinancing:
         """Agree on the loan, which can be drawn once the GPUs are accepted, and go live."""
         record, (ceiling,) = self._record, self._plan.loans
-        vehicle = vehicle_of(record, self._cluster_id)
-        facility = loans.facility_of(vehicle, 1)
         loan = borrowing.WantedLoan(
             ceiling.principal_usd6,
             ceiling.rate_bps,
@@ -145,13 +142,16 @@ class OfferingSetup:
             self._plan.sale.deliver_by,
             _GRACE_DAYS,
             payee=dev_accounts.SUPPLIER.address,
-            agent=_actor(dev_accounts.LEAD_AGENT).address,
+            agent=Address(_actor(dev_accounts.LEAD_AGENT).address),
         )
-        opening = borrowing.opening(facility, loan)
+        opening = record.read(
+            lambda platform: borrowing.opening(
+                platform, self._cluster_id, 1, loan, before_acceptance=True
+            )
+        )
         for office in (self._sponsor, self._trustee):
-            consents.say(record, vehicle, opening, office)
-        (agreed,) = consents.pending(record, vehicle)
-        consents.make(self._system, vehicle, agreed, self._anybody)
+            record.send(office, consents.agree, self._cluster_id, opening)
+        record.send(self._anybody, consents.execute, self._cluster_id, opening.id.hex())
         self._note(
             f"Sponsor and trustee agree to borrow {dollars(loan.principal_usd6)} at"
             f" {percent(loan.rate_bps, BPS)} over {loan.periods} months"
@@ -159,16 +159,18 @@ class OfferingSetup:
         for lender in dev_accounts.LENDERS:
             admit(self._system, lender)
             part = local_financing.commitment_usd6(lender, loan.principal_usd6)
-            self._system.stablecoin.approve(facility, part, sender=fund(self._system, lender, part))
+            self._system.stablecoin.approve(
+                opening.target, part, sender=fund(self._system, lender, part)
+            )
         _move_to(self._offered_at + local_financing.OFFERING_SECONDS)
         record.send(
             self._trustee, cluster_plans.go_live, self._cluster_id, _digest("delivery note")
         )
         self._note("The trustee certifies the GPUs, and the cluster goes live")
         return LocalFinancing(
-            Address(offering_of(record).address),
-            Address(vehicle.address),
-            Address(facility.address),
+            record.deployment.address_of("Offering"),
+            self._totals().vehicle,
+            opening.target,
             self._plan.sale,
             loan.principal_usd6,
             tuple(self._steps),

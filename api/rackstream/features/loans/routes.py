@@ -13,7 +13,7 @@ from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.loans.messages.calls import CallPage
 from rackstream.features.loans.messages.loans import LoanPage, multiple
-from rackstream.features.loans.plans.lending import plan_claim
+from rackstream.features.loans.plans.lending import claim_booked
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.kit.web.api import (
@@ -43,8 +43,8 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=await cluster_page(reading, number),
         found=found,
-        loans=[LoanPage(one, now) for one in found.loans],
-        calls=[CallPage(one, now, found.debts_usd6) for one in calls],
+        loans=[LoanPage(loan, now) for loan in found.loans],
+        calls=[CallPage(call, now, found.debts_usd6) for call in calls],
     )
 
 
@@ -53,7 +53,7 @@ async def get_claim_loan(request: Request, address: str, clusters: str, loan: st
     """The transaction that pays a lender."""
     lender, facility = parse_address(address, "address"), parse_address(loan, "loan")
     cluster_id = parse_clusters(clusters)[0]
-    return next_step(await plan_claim(site_of(request).platform, lender, cluster_id, facility))
+    return next_step(await claim_booked(site_of(request).platform, lender, cluster_id, facility))
 
 
 @routes.api("/v1/clusters/{id}/loans", LoansAnswer, "A cluster's loans", 404, 422, 502, 503)

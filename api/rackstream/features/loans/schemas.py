@@ -54,6 +54,11 @@ class ClusterLoan(Model):
     schedule: list[DueInstalment] = Field(description="Empty until somebody has lent.")
 
 
+class ListedLoan(ClusterLoan):
+    cluster_id: int
+    rank: int = Field(description="1 is the cluster's most senior loan.")
+
+
 class DebtCoverage(Model):
     """`ratioBps` = `earnedUsd6` ÷ `dueUsd6`: the debt service coverage ratio."""
 
@@ -130,9 +135,18 @@ def loans_answer(
             due_usd6=str(coverage.due_usd6),
             ratio_bps=coverage.ratio_bps,
         ),
-        loans=[_loan(LoanPage(one, block.time)) for one in (reading.loans if reading else ())],
-        waiting_calls=[_call(one, reading.debts_usd6 if reading else {}) for one in calls],
+        loans=[_loan(LoanPage(loan, block.time)) for loan in (reading.loans if reading else ())],
+        waiting_calls=[waiting_call(call, reading.debts_usd6 if reading else {}) for call in calls],
     )
+
+
+def listed(reading: LoansReading, block: Block) -> list[ListedLoan]:
+    return [
+        ListedLoan(
+            cluster_id=reading.cluster_id, rank=rank, **dict(_loan(LoanPage(loan, block.time)))
+        )
+        for rank, loan in enumerate(reading.loans, start=1)
+    ]
 
 
 def _loan(page: LoanPage) -> ClusterLoan:
@@ -155,14 +169,14 @@ def _loan(page: LoanPage) -> ClusterLoan:
         is_swept=state.is_swept,
         schedule=[
             DueInstalment(
-                due_at=one.due_at, amount_usd6=str(one.amount_usd6), left_usd6=str(one.left_usd6)
+                due_at=part.due_at, amount_usd6=str(part.amount_usd6), left_usd6=str(part.left_usd6)
             )
-            for one in page.instalments
+            for part in page.instalments
         ],
     )
 
 
-def _call(call: PendingCall, debts_usd6: Mapping[Address, int]) -> WaitingCall:
+def waiting_call(call: PendingCall, debts_usd6: Mapping[Address, int]) -> WaitingCall:
     words = describe_call(call.data, call.target, debts_usd6)
     return WaitingCall(
         id=to_hex(call.id),
@@ -173,12 +187,12 @@ def _call(call: PendingCall, debts_usd6: Mapping[Address, int]) -> WaitingCall:
         consents=[
             OfficeConsent(
                 office=_OFFICES[office],
-                account=one.account,
-                agreed=one.agreed,
-                given_at=one.given_at,
+                account=consent.account,
+                agreed=consent.agreed,
+                given_at=consent.given_at,
             )
-            for office, one in call.consents.items()
+            for office, consent in call.consents.items()
         ],
-        waits_for=[_OFFICES[one] for one in call.waits_for],
+        waits_for=[_OFFICES[office] for office in call.waits_for],
         ready_at=call.ready_at,
     )

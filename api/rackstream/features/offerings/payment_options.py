@@ -57,36 +57,3 @@ class WantedPayment:
         if paid_usd6 >= self.total_usd6:
             run.say(f"nothing sent: the total of {price(self.total_usd6)} is reached")
         return max(self.total_usd6 - paid_usd6, 0)
-
-    def rest_usd6(self, payer: str, paid_usd6: Callable[[], int], done: str) -> int:
-        """The amount that `payer` has to send now; prints what it has paid before.
-
-        `done` words that, such as "lent {} to this loan". Ends the command if a transaction of the
-        payer is not mined yet: it could be this payment.
-        """
-        from rackstream.formatting import exact_dollars
-
-        require_nothing_pending(payer)
-        before = paid_usd6()
-        if before:
-            click.echo(f"{payer} has already {done.format(exact_dollars(before))}")
-        if self.total_usd6 is None:
-            return self.amount_usd6 or 0
-        if before >= self.total_usd6:
-            click.echo(f"nothing sent: the total of {exact_dollars(self.total_usd6)} is reached")
-        return max(self.total_usd6 - before, 0)
-
-
-def require_nothing_pending(payer: str) -> None:
-    """End the command while a transaction of `payer` is not mined."""
-    from ape import chain
-
-    sent, mined = (
-        int(chain.provider.make_request("eth_getTransactionCount", [payer, block]), 16)
-        for block in ("pending", "latest")
-    )
-    if sent > mined:
-        raise click.ClickException(
-            f"nothing sent: a transaction of {payer} is not mined yet, and could do the"
-            " same. Try again when it is mined"
-        )

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
-from rackstream.domain.revenue.debt_service import Instalment
+from rackstream.domain.revenue.debt_service import DebtService, Instalment
 from rackstream.features.loans.contract import Facility, LendingLimit
+from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading
-from rackstream.formatting import dollars
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, utc
 from rackstream.types import BPS, Address
 
 LIMITS: Final = {
@@ -60,6 +61,49 @@ class LoanPage:
     def paid_usd6(self) -> int:
         """Paid to the lenders so far, by the waterfall and by others."""
         return self.reading.assigned_usd6 + self.reading.state.repaid_usd6
+
+
+def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
+    """A loan's name and address, then its terms, indented."""
+    terms, periods = loan.state.terms, len(loan.service.table)
+    yield f"Loan {rank}, {loan.name}, {loan.address}"
+    if not terms.lend_until:
+        yield "  not open: sponsor and trustee have not agreed to its terms"
+        return
+    yield (
+        f"  up to {dollars(terms.principal_usd6)} at {percent(terms.rate_bps, BPS)} interest a"
+        f" year; {dollars(loan.state.lent_usd6)} is lent"
+    )
+    yield f"  repaid over {periods} periods of 30 days from {utc(loan.state.starts_at)} on"
+    if now < loan.state.starts_at:
+        yield f"  largest payment if all is lent: {largest_payment(in_full(loan))}"
+        yield "  repayment starts earlier once everything is lent"
+    yield (
+        "  paid by the cluster's income after its running cost, before the holders; in default if a"
+        f" payment is over {terms.grace_seconds // SECONDS_A_DAY} days late"
+    )
+    yield f"  the money goes to {terms.payee}; {terms.agent} acts for the lenders"
+
+
+def in_full(loan: LoanReading) -> DebtService:
+    """What falls due if the whole principal is lent."""
+    return replace(loan.service, lent_usd6=loan.state.terms.principal_usd6)
+
+
+def describe_status(loan: LoanReading) -> str:
+    """A loan's state in a few words."""
+    if not loan.state.terms.lend_until:
+        return "not open"
+    if loan.is_in_default:
+        return "in default"
+    if loan.state.is_swept:
+        return "cash sweep"
+    # Interest falls due by the second, so a sound loan is a little behind between distributions.
+    if days := loan.late_seconds // SECONDS_A_DAY:
+        return "1 day behind" if days == 1 else f"{days} days behind"
+    if loan.lendable_usd6:
+        return f"open for {dollars(loan.lendable_usd6)}"
+    return "on schedule" if loan.debt_usd6 else "nothing owed"
 
 
 def multiple(bps: int | None) -> str:

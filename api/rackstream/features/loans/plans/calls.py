@@ -15,14 +15,10 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import NotFound, UndecodableAnswer
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
-from rackstream.features.loans.reader.vehicles import (
-    debts_of,
-    facilities_of,
-    facility_of,
-    vehicle_of,
-)
+from rackstream.features.loans.reader.vehicles import debts_of, facilities_of, facility_of
 from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.reader.pending_calls import new_payee_of
+from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
 from rackstream.types import Address
 

@@ -9,9 +9,10 @@ from rackstream.chain.platform import Platform
 from rackstream.errors import Conflict
 from rackstream.features.loans.messages.calls import describe_state, short_id
 from rackstream.features.loans.plans.calls import VehicleCall, describe, loan_blocks
-from rackstream.features.loans.reader.vehicles import find_call, pending_calls, vehicle_of
+from rackstream.features.loans.reader.vehicles import find_call, pending_calls
 from rackstream.features.offerings.contract import Office, Vehicle
 from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import price
 from rackstream.types import Address
 
@@ -80,6 +81,14 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
             )
     act = vehicle.step("act", call.target, call.data, text=f"Execute call {short_id(call.id)}.")
     return Plan.of(approval, act, terms=terms)
+
+
+async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) -> Plan:
+    """Withdraw the approval of a price, after the sale has failed."""
+    vehicle, coin = await vehicle_of(platform, cluster_id), platform.stablecoin
+    if not await coin.allowance(buyer, vehicle.address):
+        return Plan()
+    return Plan.of(coin.step("approve", vehicle.address, 0, text="Withdraw the price’s approval."))
 
 
 async def _has_agreed(

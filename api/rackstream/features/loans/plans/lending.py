@@ -1,23 +1,182 @@
-"""Plans the transactions of lenders."""
+"""Plans deposits to a loan, repayments from outside, and lenders' claims."""
 
 from __future__ import annotations
 
-from rackstream.chain.plan import Plan, Step
+from typing import Final
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.errors import TransactionRefused
-from rackstream.features.loans.contract import Facility
-from rackstream.features.offerings.contract import Vehicle
-from rackstream.features.offerings.plans import offering_of
-from rackstream.formatting import dollars
+from rackstream.chain.views import ClusterStatus
+from rackstream.errors import Conflict, TransactionRefused
+from rackstream.features.loans.contract import Facility, LendingLimit
+from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING
+from rackstream.features.loans.messages.loans import describe_terms
+from rackstream.features.loans.reader.loans import read_loans
+from rackstream.features.loans.reader.vehicles import (
+    facilities_of,
+    facility_of,
+    offered_vehicle_of,
+)
+from rackstream.features.offerings.messages import holding_rule
+from rackstream.features.shares.contract import HoldingRefusal
+from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, price, utc
 from rackstream.types import Address, ClusterId
 
+_INDEX_FRACTION_BITS: Final = 72
+"""Facility.INDEX_FRACTION_BITS."""
 
-async def plan_claim(
+_CAPS: Final = {
+    LendingLimit.PRINCIPAL: "that is what the loan's principal has left",
+    LendingLimit.LOAN_TO_VALUE: "all debt may be at most 65 % of the value of the accepted GPUs",
+    LendingLimit.HARDWARE_PRICE: (
+        "loans pay only what the shares do not, and only for accepted GPUs"
+    ),
+}
+
+
+class LendingRefused(Conflict):
+    """The facility or the holding rules refuse a deposit."""
+
+    code = "lending-refused"
+
+
+async def fund(
+    platform: Platform, lender: Address, cluster_id: int, rank: int | None, usd6: int
+) -> Plan:
+    """Lend to a cluster. Raises LendingRefused with the rule and its limit, InsufficientFunds."""
+    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
+    await _require_lendable(platform, cluster_id, facility, lender, usd6)
+    block = await platform.client.block()
+    reading = await read_loans(platform, cluster_id, block)
+    assert reading is not None
+    rank = rank or 1
+    return Plan.of(
+        await platform.approval(lender, facility, usd6),
+        facility.step("deposit", usd6, lender, text=f"Lend {price(usd6)} to cluster {cluster_id}."),
+        terms=[
+            *describe_terms(rank, reading.loans[rank - 1], block.time),
+            "A deposit cannot be withdrawn.",
+        ],
+    )
+
+
+async def _require_lendable(
+    platform: Platform, cluster_id: int, facility: Facility, lender: Address, usd6: int
+) -> None:
+    identity = platform.identity
+    if (await identity.read("limitsOf", facility.address)).maxHolding == BLOCKING_MAX_HOLDING:
+        raise LendingRefused("nobody can lend now: the offices have blocked deposits to this loan")
+    max_usd6, limit = await facility.lendable(block=NEXT_BLOCK)
+    if usd6 > max_usd6:
+        raise LendingRefused(
+            f"{price(usd6)} is more than can be lent now, {price(max_usd6)}: {_CAPS[limit]}"
+            if limit in _CAPS
+            else f"nobody can lend now: {await _why_closed(platform, cluster_id, facility, limit)}",
+            value=usd6,
+            limit=max_usd6,
+        )
+    shares = await facility.read("previewDeposit", usd6, block=NEXT_BLOCK)
+    if shares < (min_shares := await facility.min_mint(block=NEXT_BLOCK)):
+        raise LendingRefused(
+            f"{price(usd6)} is too little: the first deposit makes the terms final, and is at least"
+            f" a tenth of the principal for the accepted GPUs, {price(min_shares)}"
+            if min_shares > 1
+            else f"{price(usd6)} is too little for a vault share",
+            value=shares,
+            limit=min_shares,
+        )
+    held = await facility.balance_of(lender)
+    refusal, value = await identity.read_all(
+        "refusalOf", facility.address, ZERO_ADDRESS, lender, shares, 0, held, block=NEXT_BLOCK
+    )
+    if refusal != HoldingRefusal.NONE:
+        rule = holding_rule(HoldingRefusal(refusal), value, lender, (held + shares) // UNIT)
+        raise LendingRefused(rule, value=lender)
+
+
+async def _why_closed(
+    platform: Platform, cluster_id: int, facility: Facility, limit: LendingLimit
+) -> str:
+    match limit:
+        case LendingLimit.INFLOW_PAUSED:
+            until = utc(await platform.waterfall.read("inflowPausedUntil"))
+            return f"the guardian has paused payments to clusters until {until}"
+        case LendingLimit.CLUSTER_NOT_LIVE:
+            return f"loans pay for GPUs that run, and cluster {cluster_id} is not live"
+        case LendingLimit.VEHICLE_REPLACED:
+            return "the registrar has replaced the cluster's Vehicle"
+        case LendingLimit.ORACLE_STALE:
+            age = await platform.oracle.age_seconds(cluster_id, block=NEXT_BLOCK) // 60
+            max_age = await platform.oracle.read("STALE_SECONDS") // 60
+            return (
+                f"the cluster's figures are disputed or too old: {age} minutes, the limit is"
+                f" {max_age}"
+            )
+        case LendingLimit.TEST_TOO_OLD:
+            days = await facility.read("TEST_VALID_SECONDS") // SECONDS_A_DAY
+            return f"the GPUs have not passed an acceptance test in the last {days} days"
+    loan = await facility.loan()
+    if not loan.terms.lend_until:
+        return "the loan is not open: sponsor and trustee have not agreed to its terms"
+    return f"lending ended on {utc(min(loan.starts_at, await platform.now()))}"
+
+
+async def repay(
+    platform: Platform, payer: Address, cluster_id: int, rank: int | None, max_usd6: int
+) -> Plan:
+    """Repay at most `max_usd6` with money that is not the cluster's income. Leaves no approval for
+    the part that the loan does not take. Raises InsufficientFunds."""
+    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
+    repayable = debt = await facility.debt_usd6(block=NEXT_BLOCK)
+    loan, owed = await facility.loan(block=NEXT_BLOCK), f"the lenders are owed {price(debt)}"
+    is_retired = (await platform.cluster(cluster_id)).status is ClusterStatus.RETIRED
+    if debt and not is_retired and await platform.now() < loan.starts_at:
+        repayable = max(debt - loan.principal_usd6, 0)
+        owed += (
+            f". While lending is open, until {utc(loan.starts_at)}, only the interest can be"
+            f" repaid: {price(repayable)}"
+        )
+    if not repayable:
+        return Plan(note=f"nothing sent: {owed}")
+    revocation = platform.stablecoin.step(
+        "approve", facility.address, 0, text="Withdraw the allowance for the rest."
+    )
+    return Plan.of(
+        await platform.approval(payer, facility, max_usd6),
+        facility.step("repay", max_usd6, text=f"Repay up to {price(max_usd6)}."),
+        revocation if max_usd6 > repayable else None,
+        terms=[f"Now {owed}.", "The cluster does not pay this back to you."],
+    )
+
+
+async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Address) -> Plan:
+    """Book the income that is assigned to a cluster's loans, and pay `lender` its part of each."""
+    vehicle = await offered_vehicle_of(platform, cluster_id)
+    tranches = await platform.waterfall.tranches(cluster_id, block=NEXT_BLOCK)
+    assigned = {tranche.address: tranche.assigned_usd6 for tranche in tranches}
+    steps = []
+    for rank, facility in enumerate(await facilities_of(vehicle), start=1):
+        loan = await facility.loan(block=NEXT_BLOCK)
+        earned = await facility.read("earned", lender, block=NEXT_BLOCK)
+        if (unbooked := assigned.get(facility.address, 0) - loan.booked_usd6) > 0:
+            text = f"Divide {price(unbooked)} among the lenders of loan {rank}."
+            steps.append(facility.step("book", text=text))
+            # As `Facility._divide` does.
+            scaled = (unbooked << _INDEX_FRACTION_BITS) + loan.remainder
+            earned += await facility.balance_of(lender) * (scaled // await facility.total_supply())
+        if usd6 := earned >> _INDEX_FRACTION_BITS:
+            text = f"Pay out {price(usd6)} of loan {rank} for {lender}."
+            steps.append(facility.step("claim", lender, text=text))
+    return Plan.of(*steps)
+
+
+async def claim_booked(
     platform: Platform, lender: Address, cluster_id: ClusterId, loan: Address
 ) -> Plan:
-    """Claim a lender's repayments. Raises TransactionRefused, ContractReverted, UnknownCluster."""
-    totals = await offering_of(platform, cluster_id).totals_of(cluster_id)
-    if loan not in await Vehicle(platform.client, totals.vehicle).facilities():
+    """Claim what one loan has booked, in one transaction. Raises TransactionRefused,
+    ContractReverted."""
+    if loan not in await (await offered_vehicle_of(platform, cluster_id)).facilities():
         raise TransactionRefused(f"Cluster {cluster_id} has no such loan.", value=loan)
     data = Facility(platform.client, loan).encode_claim(lender)
     amount = int.from_bytes(await platform.client.call(loan, data, sender=lender))

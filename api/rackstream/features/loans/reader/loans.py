@@ -10,6 +10,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_service import (
     PERIOD_SECONDS,
@@ -19,6 +20,7 @@ from rackstream.domain.revenue.debt_service import (
     loan_to_value_up,
 )
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.errors import ChainError
 from rackstream.features.loans.contract import Facility, LendingLimit, LoanState
 from rackstream.features.offerings.contract import (
     Financing,
@@ -231,6 +233,25 @@ class LoanReader:
             one.due_up(max(since, one.starts_at), max(now, one.starts_at)) for one in services
         )
         return Coverage(since, now, earned, due)
+
+
+async def read_loans(platform: Platform, cluster_id: int, block: Block) -> LoansReading | None:
+    """A cluster's loans; None if it has no Vehicle."""
+    return await LoanReader(platform.client, platform.deployment).read(ClusterId(cluster_id), block)
+
+
+async def read_all_loans(
+    platform: Platform, block: Block
+) -> tuple[list[LoansReading], dict[int, str]]:
+    """The loans of all clusters, and the reason for each cluster that cannot be read."""
+    readings, failures = [], {}
+    for cluster_id in range(1, await platform.registry.cluster_count(block=block.number) + 1):
+        try:
+            if reading := await read_loans(platform, cluster_id, block):
+                readings.append(reading)
+        except ChainError as error:
+            failures[cluster_id] = error.message
+    return readings, failures
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,35 +7,21 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import NotFound
 from rackstream.features.loans.contract import Facility
-from rackstream.features.offerings.contract import Vehicle, offering_in
+from rackstream.features.offerings.contract import Vehicle, first_block, offering_in
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
+from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import counted
 from rackstream.types import Address
 
 
 async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
     """The Vehicle that offered a cluster's shares. Its loans are repaid even if the registrar has
-    replaced it as issuer. Raises UnknownCluster, NotFound."""
+    replaced it as issuer. Raises UnknownCluster, NoVehicle."""
     await platform.cluster(cluster_id)
     offering = offering_in(platform.client, platform.deployment)
-    if offering is None or not int(address := (await offering.totals_of(cluster_id)).vehicle, 16):
-        raise NotFound(
-            f"cluster {cluster_id} has no Vehicle with an offering, so it has neither loans nor"
-            " offices that consent",
-            value=cluster_id,
-        )
-    return Vehicle(platform.client, address)
-
-
-async def vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
-    """The same, if it is still the cluster's issuer. Raises UnknownCluster, NotFound."""
-    vehicle = await offered_vehicle_of(platform, cluster_id)
-    if (issuer := await platform.registry.read("issuerOf", cluster_id)) != vehicle.address:
-        raise NotFound(
-            f"cluster {cluster_id} has no Vehicle any more: the registrar replaced it by {issuer}",
-            value=cluster_id,
-        )
-    return vehicle
+    if offering is not None and int(address := (await offering.totals_of(cluster_id)).vehicle, 16):
+        return Vehicle(platform.client, address)
+    return await vehicle_of(platform, cluster_id)
 
 
 async def facilities_of(vehicle: Vehicle) -> list[Facility]:
@@ -85,3 +71,21 @@ async def find_call(platform: Platform, cluster_id: int, prefix: str) -> Pending
             value=prefix,
         )
     return found[0]
+
+
+async def lent_by(platform: Platform, facility: Facility, lender: Address) -> int:
+    """The sum of an account's deposits to a loan, in 10⁻⁶ dollars."""
+    return await _sum_of(platform, facility, "Deposit", "assets", lender)
+
+
+async def repaid_by(platform: Platform, facility: Facility, payer: Address) -> int:
+    """The sum of an account's repayments of a loan, in 10⁻⁶ dollars."""
+    return await _sum_of(platform, facility, "Repaid", "amountUsd6", payer)
+
+
+async def _sum_of(
+    platform: Platform, facility: Facility, name: str, field: str, account: Address
+) -> int:
+    start = first_block(platform.deployment)
+    events = facility.newest_first([name], from_block=start, first_indexed=account)
+    return sum([int(event.fields[field]) async for event in events])

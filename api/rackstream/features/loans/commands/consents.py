@@ -1,0 +1,211 @@
+"""`rackstream consent`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    DOCUMENT_HELP,
+    Function,
+    Reference,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from rackstream.features.loans.plans.calls import VehicleCall
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+OFFICE: Final = "the sponsor, the trustee or the lenders' lead agent"
+
+_KINDS: Final = ("sale", "insurance", "other")
+"""In the order of `ICapitalProceeds.ProceedsKind`."""
+
+consent = Noun("consent", "Agree to changes that need a cluster's sponsor, trustee and lenders.")
+
+_call_argument = click.argument("call_id", metavar="CALL")
+
+
+async def send_consent(
+    run: Run, cluster_id: int, call: VehicleCall, *, agrees: bool = True
+) -> None:
+    """Agree or object to a call; then print its id and what it waits for."""
+    from rackstream.features.loans.messages.calls import describe_state, short_id
+    from rackstream.features.loans.plans import consents
+    from rackstream.features.loans.plans.calls import loan_blocks
+    from rackstream.features.loans.reader.vehicles import pending_calls
+    from rackstream.features.offerings.reader.vehicles import vehicle_of
+
+    platform = run.platform
+    vehicle = await vehicle_of(platform, cluster_id)
+    blocks = await loan_blocks(platform, vehicle, call) if agrees else []
+    planner = consents.agree if agrees else consents.object_to
+    sent = await run.send(await planner(platform, run.address, cluster_id, call))
+    answered = {event.fields["callId"] for event in sent.events(vehicle, "ConsentChanged")}
+    pending = {known.id: known for known in await pending_calls(platform, vehicle)}
+    now = await platform.now()
+    for call_id in (each.id for each in (*blocks, call)):
+        # Anybody can execute a call in the block after its last consent.
+        known = pending.get(call_id)
+        state = describe_state(known, cluster_id, now) if known else "is no longer pending"
+        repeated = "" if call_id in answered else "nothing sent, agreed before; "
+        run.say(
+            f"call {short_id(call_id)}: {repeated}{state}",
+            callId=f"0x{call_id.hex()}",
+            readyAt=known and known.ready_at,
+            blockCallIds=[f"0x{block.id.hex()}" for block in blocks],
+        )
+
+
+@consent.reads("list")
+@cluster_argument
+async def list_calls(run: Run, cluster_id: int) -> None:
+    """List a cluster's pending calls, with their ids and what each waits for."""
+    from rackstream.features.loans import schemas
+    from rackstream.features.loans.messages.calls import describe_answers, describe_state, short_id
+    from rackstream.features.loans.plans.calls import VehicleCall, describe
+    from rackstream.features.loans.reader.vehicles import debts_of, pending_calls
+    from rackstream.features.offerings.reader.vehicles import vehicle_of
+
+    platform, lines = run.platform, []
+    vehicle = await vehicle_of(platform, cluster_id)
+    calls, now = await pending_calls(platform, vehicle), await platform.now()
+    for call in calls:
+        title, *terms = await describe(platform, vehicle, VehicleCall(call.target, call.data))
+        progress = [*describe_answers(call), describe_state(call, cluster_id, now)]
+        lines += [f"{short_id(call.id)}: {title}", *terms, *(f"  {line}" for line in progress)]
+    debts = await debts_of(vehicle)
+    run.show(
+        {"waitingCalls": [schemas.waiting_call(call, debts) for call in calls]},
+        *(lines or [f"cluster {cluster_id}: nothing waits for a consent"]),
+    )
+
+
+def request_options(function: Function) -> Function:
+    """The changes that an office can request; `requested_call` takes their values."""
+    changes: tuple[tuple[str, click.ParamType, str], ...] = (
+        ("--sponsor", Wallet(), "Name another sponsor."),
+        ("--payee", Wallet(), "Pay somebody else for the hardware."),
+        ("--deliver-by", UtcTime(), "Let the cluster start later."),
+        ("--operator", Wallet(), "Appoint one more operator."),
+        ("--transfer-agent", Wallet(), "Appoint one more transfer agent."),
+        ("--dismiss-operator", Wallet(), "Dismiss an operator."),
+        ("--dismiss-transfer-agent", Wallet(), "Dismiss a transfer agent."),
+        ("--unblock-loan", click.IntRange(1, 4), "Lift the block on the loan of this rank."),
+    )
+    for flag, kind, text in reversed(changes):
+        function = click.option(flag, type=kind, help=text)(function)
+    return function
+
+
+async def requested_call(run: Run, cluster_id: int, changes: Mapping[str, Any]) -> VehicleCall:
+    """The call for the one change that has a value."""
+    from functools import partial
+
+    from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT
+    from rackstream.features.loans.plans import calls
+
+    builders: Mapping[str, Any] = {
+        "sponsor": calls.new_sponsor,
+        "payee": calls.new_payee,
+        "deliver_by": calls.later_delivery,
+        "operator": partial(calls.appointment, power=OPERATOR),
+        "transfer_agent": partial(calls.appointment, power=TRANSFER_AGENT),
+        "dismiss_operator": partial(calls.dismissal, power=OPERATOR),
+        "dismiss_transfer_agent": partial(calls.dismissal, power=TRANSFER_AGENT),
+        "unblock_loan": calls.loan_unblock,
+    }
+    given = [name for name in builders if changes[name] is not None]
+    if len(given) != 1:
+        flags = ", ".join(f"--{name.replace('_', '-')}" for name in given or builders)
+        raise click.UsageError(f"give exactly one of {flags}")
+    call: VehicleCall = await builders[given[0]](run.platform, cluster_id, changes[given[0]])
+    return call
+
+
+async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
+    """The pending call whose id begins with these digits."""
+    from rackstream.features.loans.plans.calls import VehicleCall
+    from rackstream.features.loans.reader.vehicles import find_call
+
+    found = await find_call(run.platform, cluster_id, call_id)
+    return VehicleCall(found.target, found.data)
+
+
+@consent.sends("request", signer=OFFICE)
+@cluster_argument
+@request_options
+async def request(run: Run, cluster_id: int, **changes: Any) -> None:
+    """Request one change, and agree to it.
+
+    Agreeing to a new payee also agrees to block deposits to open loans, which would still pay the
+    old one.
+    """
+    await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
+
+
+@consent.sends("approve", signer=OFFICE)
+@cluster_argument
+@_call_argument
+async def approve(run: Run, cluster_id: int, call_id: str) -> None:
+    """Agree to a pending call. CALL is its id, as `consent list` shows it."""
+    await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id))
+
+
+@consent.sends("object", signer=OFFICE)
+@cluster_argument
+@_call_argument
+async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
+    """Object to a pending call, or withdraw your consent to it."""
+    await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id), agrees=False)
+
+
+@consent.sends("wind-up", signer=OFFICE)
+@cluster_argument
+@click.option("--price", type=SixDecimals(), required=True, help="Dollars that the payer pays.")
+@click.option("--payer", type=Wallet(), required=True, help="The buyer, or the insurer.")
+@click.option(
+    "--kind",
+    type=click.Choice(_KINDS),
+    default="sale",
+    show_default=True,
+    help="Where the money comes from.",
+)
+@click.option("--document", type=Reference(), required=True, help=DOCUMENT_HELP)
+async def wind_up(
+    run: Run, cluster_id: int, price: int, payer: Address, kind: str, document: bytes
+) -> None:
+    """Request to sell a cluster with its debts and retire it for good, and agree to that.
+
+    14 days after all have agreed, the payer runs `consent execute`. Lenders are repaid first.
+    """
+    from rackstream.features.loans.plans.borrowing import winding_up
+
+    call = await winding_up(run.platform, cluster_id, payer, price, _KINDS.index(kind), document)
+    await send_consent(run, cluster_id, call)
+
+
+@consent.sends("execute", signer="anybody; in a sale the buyer, who pays the price")
+@cluster_argument
+@_call_argument
+async def execute(run: Run, cluster_id: int, call_id: str) -> None:
+    """Execute a call that the offices have agreed to."""
+    from rackstream.errors import ContractReverted
+    from rackstream.features.loans.plans import consents
+
+    plan = await consents.execute(run.platform, run.address, cluster_id, call_id)
+    try:
+        await run.send(plan)
+    except ContractReverted:
+        # Not every node can simulate the sale before its price is approved.
+        if plan.steps[0].is_approval and not (run.mode.dry_run or run.mode.sender):
+            await run.send(await consents.withdraw_price(run.platform, run.address, cluster_id))
+        raise
+    run.say("done")

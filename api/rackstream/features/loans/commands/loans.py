@@ -1,0 +1,239 @@
+"""`rackstream loan`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from rackstream.features.loans.commands.consents import send_consent
+from rackstream.features.offerings.payment_options import WantedPayment, payment_options
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    DOCUMENT_HELP,
+    Reference,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    cluster_argument,
+    loan_option,
+)
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+loan = Noun("loan", "Lend to a cluster, and be repaid from its income.")
+
+document_option = click.option("--document", type=Reference(), required=True, help=DOCUMENT_HELP)
+
+
+@loan.reads("list")
+async def list_loans(run: Run) -> None:
+    """List all loans to clusters: terms, what is owed, and whether payments are late."""
+    from rackstream.features.loans import schemas, tables
+    from rackstream.features.loans.reader.loans import read_all_loans
+    from rackstream.schemas import answer_block
+
+    block = await run.platform.client.block()
+    readings, failures = await read_all_loans(run.platform, block)
+    run.show(
+        {
+            "block": answer_block(block),
+            "loans": [listed for found in readings for listed in schemas.listed(found, block)],
+            "unreadable": [{"clusterId": key, "reason": why} for key, why in failures.items()],
+        },
+        tables.loans_table(readings, failures),
+    )
+
+
+@loan.reads("view")
+@cluster_argument
+async def view(run: Run, cluster_id: int) -> None:
+    """Show a cluster's loans: how well they are covered, what was paid, what falls due when."""
+    from rackstream.errors import NotFound
+    from rackstream.features.loans import schemas, tables
+    from rackstream.features.loans.reader.loans import read_loans
+    from rackstream.features.loans.reader.vehicles import pending_calls
+    from rackstream.features.offerings.contract import Vehicle
+
+    platform = run.platform
+    await platform.cluster(cluster_id)
+    block = await platform.client.block()
+    reading = await read_loans(platform, cluster_id, block)
+    if reading is None or not reading.loans:
+        raise NotFound(f"cluster {cluster_id} has no loan", value=cluster_id)
+    calls = await pending_calls(platform, Vehicle(platform.client, reading.vehicle))
+    run.show(
+        schemas.loans_answer(block, reading.cluster_id, reading, calls),
+        *tables.loan_details(reading, block.time),
+    )
+
+
+@loan.sends("fund", signer="an admitted lender")
+@cluster_argument
+@loan_option
+@payment_options("lend")
+async def fund(
+    run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None
+) -> None:
+    """Lend money to a cluster.
+
+    The money goes straight to the supplier of the hardware. The cluster's income repays it.
+    """
+    from rackstream.features.loans.plans import lending
+    from rackstream.features.loans.reader.vehicles import facility_of, lent_by, offered_vehicle_of
+    from rackstream.formatting import price, shares
+
+    wanted, platform = WantedPayment(amount, total), run.platform
+    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
+    usd6 = wanted.rest(run, await lent_by(platform, facility, run.address), "lent {} to this loan")
+    if not usd6:
+        return
+    sent = await run.send(await lending.fund(platform, run.address, cluster_id, rank, usd6))
+    bought = sum(event.fields["shares"] for event in sent.events(facility, "Deposit"))
+    run.say(
+        f"{price(usd6)} lent for {shares(bought)} vault shares of {facility.address}",
+        loan=facility.address,
+        lentUsd6=str(usd6),
+        vaultShares=str(bought),
+    )
+
+
+@loan.sends("claim", signer="anybody; the money goes to the lender or its payee")
+@cluster_argument
+@click.option("--owner", type=Wallet(), help="The lender. Default: the account that signs.")
+async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
+    """Pay a lender what a cluster has repaid, from all its loans."""
+    from rackstream.features.loans.plans import lending
+    from rackstream.features.loans.reader.vehicles import facilities_of, offered_vehicle_of
+    from rackstream.formatting import price
+
+    lender, paid = owner or run.address, 0
+    sent = await run.send(await lending.claim(run.platform, run.address, cluster_id, lender))
+    for facility in await facilities_of(await offered_vehicle_of(run.platform, cluster_id)):
+        for event in sent.events(facility, "LenderPaid"):
+            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+            paid += usd6
+            run.say(f"{price(usd6)} paid to {payee}", paidUsd6=str(paid))
+    if not paid:
+        run.say(f"{lender} has nothing to claim from loans of cluster {cluster_id}", paidUsd6="0")
+
+
+@loan.sends("propose", signer="the sponsor or the trustee")
+@cluster_argument
+@loan_option
+@click.option("--principal", type=SixDecimals(), required=True, help="The most that is borrowed.")
+@click.option(
+    "--rate-bps",
+    type=click.IntRange(0, 10_000),
+    required=True,
+    help="Interest a year in 1/10,000: 1200 is 12 %.",
+)
+@click.option(
+    "--periods", type=click.IntRange(1, 120), required=True, help="Payments, one every 30 days."
+)
+@click.option(
+    "--repayment",
+    type=click.Choice(["level", "equal", "end"]),
+    default="level",
+    show_default=True,
+    help="Level payments, equal parts of the principal, or all of it at the end.",
+)
+@click.option(
+    "--lend-until", type=UtcTime(), required=True, help="Lenders can lend until then (UTC)."
+)
+@click.option(
+    "--grace-days",
+    type=click.IntRange(60, 120),
+    default=60,
+    show_default=True,
+    help="How late a payment may be before the loan is in default.",
+)
+@click.option("--payee", type=Wallet(), required=True, help="The supplier, who gets the money.")
+@click.option("--agent", type=Wallet(), required=True, help="The account that acts for lenders.")
+@click.option(
+    "--before-acceptance",
+    is_flag=True,
+    help="Borrow although not all GPUs are accepted. The payee can then draw the loan even if it is"
+    " replaced as supplier.",
+)
+async def propose(
+    run: Run,
+    cluster_id: int,
+    rank: int | None,
+    principal: int,
+    before_acceptance: bool,
+    **terms: Any,
+) -> None:
+    """Propose the terms of a loan, and agree to them.
+
+    The other offices agree with `consent approve`; `consent execute` then opens the loan. The first
+    deposit makes the terms final.
+    """
+    from rackstream.features.loans.plans.borrowing import WantedLoan, opening
+
+    wanted = WantedLoan(principal, **terms)
+    call = await opening(
+        run.platform, cluster_id, rank, wanted, before_acceptance=before_acceptance
+    )
+    await send_consent(run, cluster_id, call)
+
+
+@loan.sends("repay", signer="the payer, usually the sponsor")
+@cluster_argument
+@loan_option
+@payment_options("repay")
+async def repay(
+    run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None
+) -> None:
+    """Repay a cluster's loan with your own money.
+
+    The loan takes no more than is owed. Interest grows by the second: to repay everything, name a
+    little more than the debt.
+    """
+    from rackstream.features.loans.plans import lending
+    from rackstream.features.loans.reader.vehicles import facility_of, offered_vehicle_of, repaid_by
+    from rackstream.formatting import price
+
+    wanted, platform = WantedPayment(amount, total), run.platform
+    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
+    before = await repaid_by(platform, facility, run.address)
+    usd6 = wanted.rest(run, before, "repaid {} of this loan")
+    if not usd6:
+        return
+    if sent := await run.send(await lending.repay(platform, run.address, cluster_id, rank, usd6)):
+        taken = sum(event.fields["amountUsd6"] for event in sent.events(facility, "Repaid"))
+        debt = await facility.debt_usd6()
+        run.say(
+            f"{price(taken)} repaid; the lenders are owed {price(debt)}",
+            repaidUsd6=str(taken),
+            debtUsd6=str(debt),
+        )
+
+
+cash_sweep = loan.noun("cash-sweep", "Have all income repay a loan, or end that.")
+
+
+@cash_sweep.sends("start", signer="the cluster's trustee")
+@cluster_argument
+@loan_option
+@document_option
+async def start_sweep(run: Run, cluster_id: int, rank: int | None, document: bytes) -> None:
+    """Have all income after running cost repay a loan. Holders get nothing meanwhile."""
+    from rackstream.features.loans.plans.borrowing import sweep_cash
+
+    await run.send(await sweep_cash(run.platform, run.address, cluster_id, rank, True, document))
+    run.say(f"the income of cluster {cluster_id} repays the loan", isSwept=True)
+
+
+@cash_sweep.sends("stop", signer="the cluster's trustee")
+@cluster_argument
+@loan_option
+@document_option
+async def stop_sweep(run: Run, cluster_id: int, rank: int | None, document: bytes) -> None:
+    """End a cash sweep. The loan is then ahead of its schedule, so holders get more for a time."""
+    from rackstream.features.loans.plans.borrowing import sweep_cash
+
+    await run.send(await sweep_cash(run.platform, run.address, cluster_id, rank, False, document))
+    run.say(f"the income of cluster {cluster_id} is divided as usual again", isSwept=False)

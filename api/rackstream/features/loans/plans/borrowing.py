@@ -1,0 +1,139 @@
+"""The terms on which a cluster borrows, a cash sweep, and the sale of a cluster with debts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from rackstream.chain.plan import NEXT_BLOCK, Plan
+from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.debt_service import interest_up
+from rackstream.domain.revenue.repayment_tables import REPAYMENTS
+from rackstream.errors import Conflict, Incoherent
+from rackstream.features.loans.contract import Facility
+from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.loans.reader.vehicles import facilities_of, facility_of, offered_vehicle_of
+from rackstream.features.offerings.contract import Vehicle
+from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.formatting import SECONDS_A_DAY, percent, price
+from rackstream.types import BPS, Address
+
+
+@dataclass(frozen=True)
+class WantedLoan:
+    """The terms for `Facility.open`; `repayment` is a key of REPAYMENTS."""
+
+    principal_usd6: int
+    rate_bps: int
+    periods: int
+    repayment: str
+    lend_until: int
+    grace_days: int
+    payee: Address
+    agent: Address
+
+
+async def opening(
+    platform: Platform,
+    cluster_id: int,
+    rank: int | None,
+    loan: WantedLoan,
+    *,
+    before_acceptance: bool = False,
+) -> VehicleCall:
+    """The call that sets a loan's terms.
+
+    Raises:
+        Incoherent: The terms exceed what the buyers of the shares were promised.
+        ContractReverted: The facility would refuse them.
+        Conflict: Not all GPUs are accepted, and `before_acceptance` is not set.
+    """
+    vehicle = await vehicle_of(platform, cluster_id)
+    facility = await facility_of(vehicle, rank)
+    await _require_within_ceiling(facility, loan)
+    grace = loan.grace_days * SECONDS_A_DAY
+    terms = (loan.principal_usd6, loan.rate_bps, loan.lend_until, grace, loan.payee, loan.agent)
+    table = list(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))
+    call = VehicleCall.to(facility, "open", terms, table)
+    await platform.client.call(call.target, call.data, sender=vehicle.address, block=NEXT_BLOCK)
+    if not before_acceptance:
+        await _require_accepted(vehicle)
+    return call
+
+
+async def _require_accepted(vehicle: Vehicle) -> None:
+    hardware = await vehicle.hardware(block=NEXT_BLOCK)
+    accepted, planned = hardware.accepted_gpus, hardware.planned_gpus
+    if accepted < planned:
+        raise Conflict(
+            f"{accepted:,} of {planned:,} GPUs are accepted. An open loan keeps its payee: if the"
+            " supplier is replaced, it can still draw the loan for GPUs that its successor"
+            " delivers. Borrow when all are accepted, or take this risk with --before-acceptance",
+            value=accepted,
+            limit=planned,
+        )
+
+
+async def _require_within_ceiling(facility: Facility, loan: WantedLoan) -> None:
+    for name, value, getter, show in (
+        ("the principal", loan.principal_usd6, "PRINCIPAL_LIMIT_USD6", price),
+        ("the interest", loan.rate_bps, "RATE_LIMIT_BPS", lambda bps: percent(bps, BPS)),
+    ):
+        if value > (limit := await facility.read(getter)):
+            raise Incoherent(
+                f"{name} is {show(value)}, but the buyers of the shares were promised at most"
+                f" {show(limit)}",
+                value=value,
+                limit=limit,
+            )
+
+
+async def sweep_cash(
+    platform: Platform,
+    trustee: Address,
+    cluster_id: int,
+    rank: int | None,
+    is_on: bool,
+    document: bytes,
+) -> Plan:
+    """Have all income after running cost repay a loan, or end that."""
+    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
+    text = f"{'Start' if is_on else 'Stop'} the cash sweep for the loan {facility.address}."
+    terms = ["All income after running cost repays the loan. Holders get nothing meanwhile."]
+    return Plan.of(
+        facility.step("sweepCash", is_on, document, text=text), terms=terms if is_on else []
+    )
+
+
+async def winding_up(
+    platform: Platform, cluster_id: int, payer: Address, price_usd6: int, kind: int, document: bytes
+) -> VehicleCall:
+    """The call that sells a cluster and retires it; its notes divide the price by rank. `kind` is a
+    value of `ICapitalProceeds.ProceedsKind`.
+
+    Raises Incoherent if the price would not repay the lenders when the notice ends, unless their
+    loan is in default.
+    """
+    vehicle = await vehicle_of(platform, cluster_id)
+    debt = (await vehicle.financing(block=NEXT_BLOCK)).debt_usd6
+    _, is_in_default = await vehicle.lead_agent(block=NEXT_BLOCK)
+    notice, min_usd6 = await vehicle.read("NOTICE_SECONDS"), debt
+    for facility in await facilities_of(vehicle) if debt else ():
+        loan = await facility.loan(block=NEXT_BLOCK)
+        min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, notice)
+    if price_usd6 < min_usd6 and not is_in_default:
+        raise Incoherent(
+            f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
+            f" {price(min_usd6)} with the interest of the {notice // SECONDS_A_DAY} days of notice."
+            " Only a cluster in default can be sold for less",
+            value=price_usd6,
+            limit=min_usd6,
+        )
+    lenders = min(price_usd6, debt)
+    state = await platform.waterfall.read("state", cluster_id, block=NEXT_BLOCK)
+    operator = min(price_usd6 - lenders, state.operatorShortfall)
+    division = (
+        f"If it were done now: to the lenders {price(lenders)}, to the operator {price(operator)},"
+        f" to the holders {price(price_usd6 - lenders - operator)}"
+    )
+    call = VehicleCall.to(vehicle, "windUp", payer, price_usd6, kind, document)
+    return replace(call, notes=[division])

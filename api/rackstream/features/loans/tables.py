@@ -1,0 +1,83 @@
+"""Loans as tables for the terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from rich.markup import escape
+from rich.table import Table
+
+from rackstream.domain.revenue.debt_service import DebtService
+from rackstream.features.loans.messages.loans import (
+    describe_status,
+    describe_terms,
+    in_full,
+    multiple,
+)
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, utc
+from rackstream.kit.cli.tables import money, numbers, table_of
+from rackstream.types import BPS
+
+_RATIOS: Final = (
+    "LTV = all debt ÷ price of the accepted GPUs after depreciation\n"
+    "DSCR = income after running cost ÷ interest and principal that fell due"
+)
+
+
+def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -> Table | str:
+    """`failures` has the reason for each cluster that cannot be read."""
+    table = table_of("Loans", "cluster", "rank", "loan", "state")
+    numbers(table, "interest a year", "lent", "owed", "days behind")
+    for reading in readings:
+        for rank, loan in enumerate(reading.loans, start=1):
+            table.add_row(
+                str(reading.cluster_id),
+                str(rank),
+                escape(loan.name),
+                describe_status(loan),
+                percent(loan.state.terms.rate_bps, BPS),
+                money(loan.state.lent_usd6),
+                money(loan.debt_usd6),
+                str(loan.late_seconds // SECONDS_A_DAY),
+            )
+    for cluster_id, reason in failures.items():
+        table.add_row(str(cluster_id), "–", escape(f"cannot be read: {reason}"))
+    return table if table.row_count else "No cluster has a loan."
+
+
+def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
+    """The cluster's ratios, then each loan's terms and schedule."""
+    yield _coverage_table(reading)
+    yield _RATIOS
+    for rank, loan in enumerate(reading.loans, start=1):
+        yield from describe_terms(rank, loan, now)
+        if loan.state.lent_usd6:
+            paid, debt = loan.assigned_usd6 + loan.state.repaid_usd6, loan.debt_usd6
+            yield f"  paid {dollars(paid)}, still owed {dollars(debt)}; {describe_status(loan)}"
+            yield _schedule_table(f"Schedule of loan {rank}", loan.service)
+        elif now < loan.state.starts_at:
+            yield _schedule_table(f"Schedule of loan {rank} if all is lent", in_full(loan))
+
+
+def _coverage_table(reading: LoansReading) -> Table:
+    table = table_of(f"Debt of cluster {reading.cluster_id}", "figure", "computed from")
+    numbers(table, "value")
+    debt, value = reading.financing.debt_usd6, reading.value_usd6
+    table.add_row("LTV", f"{dollars(debt)} ÷ {dollars(value)}", percent(debt, value))
+    if (coverage := reading.coverage) is None:
+        table.add_row("DSCR", "known a day after the first repayment period began", "–")
+    else:
+        earned, due = dollars(coverage.earned_usd6), dollars(coverage.due_usd6)
+        source = f"{earned} ÷ {due} since {utc(coverage.since)}"
+        table.add_row("DSCR", source, multiple(coverage.ratio_bps))
+    return table
+
+
+def _schedule_table(title: str, service: DebtService) -> Table:
+    table = table_of(title, "until")
+    numbers(table, "falls due", "principal left")
+    for part in service.instalments():
+        table.add_row(utc(part.due_at), money(part.amount_usd6), money(part.left_usd6))
+    return table

@@ -1,1 +1,0 @@
-"""Loans to clusters: what lenders, trustees and lead agents do."""

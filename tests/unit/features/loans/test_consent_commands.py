@@ -1,0 +1,252 @@
+"""Consents of a cluster's offices, from the request to its execution."""
+
+import json
+import re
+
+import pytest
+from ape import chain
+
+from rackstream.chain import plan, roles
+from rackstream.formatting import utc
+from tests.support.borrowing import PRINCIPAL, RATE_BPS
+from tests.support.raising import DAY
+from tests.support.scenario import USD, travel_to
+
+pytestmark = pytest.mark.usefixtures("borrowing")
+
+
+def ids_in(text):
+    return re.findall(r"^call (0x\w+)", text, re.MULTILINE)
+
+
+def pass_days(days):
+    travel_to(int(chain.pending_timestamp) + days * DAY)
+
+
+def date(second):
+    return utc(second)[:10]
+
+
+@pytest.fixture
+def terms(newcomer, relayer):
+    """Options of `loan propose`."""
+    return (
+        f"--principal 100000 --rate-bps {RATE_BPS} --periods 12 --payee {newcomer}"
+        f" --agent {relayer} --lend-until {date(chain.pending_timestamp + 10 * DAY)}"
+    )
+
+
+def test_propose__sponsor_and_trustee_agree__the_loan_is_open(
+    terminal, borrowing, terms, issuer, trustee, relayer
+):
+    (call,) = ids_in(terminal.ok(f"loan propose 1 {terms}", issuer))
+    listed = terminal.ok("consent list 1")
+    assert f"{call}: Borrow up to $100,000.00 at 12.00 % a year" in listed
+    assert "waits for the trustee" in listed
+    (waiting,) = terminal.json("consent list 1")["waitingCalls"]
+    assert (waiting["id"][:10], waiting["waitsFor"]) == (call, ["trustee"])
+    assert "waits for the trustee" in terminal.refused(f"consent execute 1 {call}", relayer)
+    assert "is not the cluster’s sponsor" in terminal.refused(f"consent approve 1 {call}", relayer)
+
+    said = terminal.ok(f"consent approve 1 {call}", trustee)
+    assert f"can be done now by anybody, with `rackstream consent execute 1 {call}" in said
+    terminal.ok(f"consent execute 1 {call}", relayer)
+
+    opened = borrowing.facility.loan().terms
+    assert (opened.principalUsd6, opened.rateBps) == (PRINCIPAL, RATE_BPS)
+    assert opened.payee == borrowing.raised.supplier
+    assert "nothing waits" in terminal.ok("consent list 1")
+    assert "no pending calls" in terminal.refused(f"consent execute 1 {call}", relayer)
+
+
+def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_limit(
+    terminal, borrowing, terms, issuer
+):
+    for change, message in (
+        ("--principal 100000.000001", r"principal is \$100,000.000001, .*\$100,000.00\b"),
+        (f"--rate-bps {RATE_BPS + 1}", r"interest is 12.01 %, .* 12.00 %"),
+        (f"--payee {borrowing.raised.offering.address}", "would be lost"),
+        ("--lend-until 2020-01-01", "end of lending is 2020-01-01.* must be between"),
+    ):
+        assert re.search(message, terminal.refused(f"loan propose 1 {terms} {change}", issuer))
+
+
+def test_object__by_the_sponsor__the_call_waits_for_it(
+    terminal, borrowing, issuer, trustee, customer
+):
+    said = terminal.run(f"consent request 1 --sponsor {customer}", trustee)
+    assert f"Name {customer} as sponsor" in said.stderr
+    (call,) = ids_in(said.stdout)
+
+    assert "waits for the sponsor" in terminal.ok(f"consent object 1 {call}", issuer)
+
+    terminal.ok(f"consent approve 1 {call}", issuer)
+    terminal.ok(f"consent execute 1 {call}", customer)
+    assert borrowing.raised.vehicle.sponsor() == customer
+
+
+def test_request__every_change__is_shown_in_words_and_executed(
+    terminal, borrowing, issuer, trustee, operator, customer
+):
+    offering, authority = borrowing.raised.offering, borrowing.scenario.system.authority
+    later = (offering.termsOf(1).deliverBy // DAY + 2) * DAY
+    powers = [roles.over(power, 1) for power in (roles.OPERATOR, roles.TRANSFER_AGENT)]
+
+    def agree(option, value=customer):
+        said = terminal.run(f"consent request 1 {option} {value}", trustee)
+        (call,) = ids_in(said.stdout)
+        terminal.ok(f"consent approve 1 {call}", issuer)
+        if option == "--payee":
+            pass_days(14)
+        terminal.ok(f"consent execute 1 {call}", customer)
+        return said.stderr
+
+    said = agree("--operator")
+    assert f"Appoint {customer} as operator" in said
+    assert f"In addition to: {operator}" in said
+    assert f"Appoint {customer} as transfer agent" in agree("--transfer-agent")
+    assert "Postpone the delivery" in agree("--deliver-by", date(later))
+    assert f"for the hardware to {customer}" in agree("--payee")
+    assert all(authority.hasRole(role, customer)[0] for role in powers)
+    assert (offering.termsOf(1).deliverBy, offering.termsOf(1).payee) == (later, customer)
+
+    assert f"Dismiss {customer} as operator" in agree("--dismiss-operator")
+    assert f"Dismiss {customer} as transfer agent" in agree("--dismiss-transfer-agent")
+    assert not any(authority.hasRole(role, customer)[0] for role in powers)
+    refusal = terminal.refused(f"consent request 1 --dismiss-operator {customer}", trustee)
+    assert f"{customer} is not operator of cluster 1" in refusal
+
+
+@pytest.mark.parametrize("options", ["", "--sponsor TEST::1 --payee TEST::1"])
+def test_request__no_change_or_two__is_refused(terminal, trustee, options):
+    assert "exactly one of --sponsor" in terminal.refused(f"consent request 1 {options}", trustee)
+
+
+def test_request__new_payee_while_a_loan_is_open__blocks_deposits_until_it_is_unblocked(
+    terminal, opened, issuer, trustee, customer
+):
+    said = terminal.run(f"consent request 1 --payee {customer}", trustee)
+
+    assert "Block deposits to loan 1" in said.stderr
+    block, change = ids_in(said.stdout)
+    terminal.ok(f"consent approve 1 {change}", issuer)
+    terminal.ok(f"consent execute 1 {block}", customer)
+    assert opened.facility.maxDeposit(opened.lender) == 0
+    assert "blocked deposits" in terminal.refused("loan fund 1 --amount 100000", opened.lender)
+    refusal = terminal.refused("offering pay-supplier 1", customer)
+    assert f"being replaced by {customer}" in refusal
+    paid = terminal.ok("offering pay-supplier 1 --pay-old-payee", customer)
+    assert f"paid to {opened.raised.supplier}" in paid
+
+    (unblock,) = ids_in(terminal.ok("consent request 1 --unblock-loan 1", trustee))
+    terminal.ok(f"consent approve 1 {unblock}", issuer)
+    terminal.ok(f"consent execute 1 {unblock}", customer)
+    assert opened.facility.maxDeposit(opened.lender) == PRINCIPAL
+
+
+def test_approve__agreed_before__does_not_restart_the_notice(terminal, issuer, trustee, customer):
+    (call,) = ids_in(terminal.ok(f"consent request 1 --payee {customer}", trustee))
+    ends = terminal.ok(f"consent approve 1 {call}", issuer).partition("waits until ")[2]
+    pass_days(3)
+
+    for office in (trustee, issuer):
+        again = terminal.ok(f"consent approve 1 {call}", office)
+        assert again == f"call {call}: nothing sent, agreed before; waits until {ends}"
+
+
+def test_approve__trustee_signs_elsewhere__gets_a_batch_that_gives_its_consent(
+    terminal, issuer, trustee, customer, tmp_path
+):
+    (call,) = ids_in(terminal.ok(f"consent request 1 --sponsor {customer}", issuer))
+    batch = tmp_path / "batch.json"
+
+    terminal.ok(f"consent approve 1 {call} --from {trustee} --safe-batch {batch}")
+
+    assert "waits for the trustee" in terminal.ok("consent list 1")
+    (step,) = json.loads(batch.read_text())["transactions"]
+    trustee.transfer(step["to"], 0, data=step["data"])
+    assert "can be done now" in terminal.ok("consent list 1")
+
+
+def test_list__a_call_that_cannot_be_decoded__is_quoted_beside_the_others(
+    terminal, borrowing, terms, issuer
+):
+    terminal.ok(f"loan propose 1 {terms}", issuer)
+    selector = bytes(borrowing.facility.open.encode_input((1, 1, 1, 1, *2 * [bytes(20)]), [0]))[:4]
+    borrowing.consent(borrowing.facility, selector + b"\x01")
+
+    listed = terminal.ok("consent list 1")
+
+    assert "Borrow up to $100,000.00" in listed
+    assert f"Data: 0x{selector.hex()}01" in listed
+
+
+def test_wind_up__all_agree_and_notice_ends__the_price_is_divided_by_rank(
+    terminal, lent, issuer, trustee, customer
+):
+    sale = f"consent wind-up 1 --payer {customer} --document sale --price"
+    # The interest of the notice is $460.27.
+    refusal = terminal.refused(f"{sale} 100460", trustee)
+    assert re.search(r"price is \$100,460.00, .* \$100,460.2.* 14 days", refusal)
+
+    said = terminal.run(f"{sale} 150000", trustee)
+    assert "Wind up the cluster with the sale of $150,000.00" in said.stderr
+    assert "to the lenders $100,000." in said.stderr
+    assert "waits for the lenders' lead agent" in said.stdout
+    (call,) = ids_in(said.stdout)
+    terminal.ok(f"consent approve 1 {call}", lent.lender)
+    assert "when its notice ends" in terminal.ok(f"consent approve 1 {call}", issuer)
+    pass_days(14)
+    refusal = terminal.refused(f"consent execute 1 {call}", lent.lender)
+    assert "has not approved the price" in refusal
+
+    lent.scenario.give_usd(customer, 150_000 * USD)
+    terminal.ok(f"consent execute 1 {call}", customer)
+
+    loan, system = lent.facility.loan(), lent.scenario.system
+    assert lent.facility.debtUsd6() == 0
+    assert loan.repaidUsd6 == PRINCIPAL + loan.interestUsd6 - loan.bookedUsd6
+    assert system.capital.proceeds(1).receivedUsd6 <= 150_000 * USD - loan.repaidUsd6
+    assert system.stablecoin.balanceOf(customer) == 0
+
+
+@pytest.mark.parametrize("node_simulates", [True, False])
+def test_execute__price_no_longer_repays_the_lenders__leaves_no_approval(
+    terminal, lent, issuer, trustee, customer, monkeypatch, node_simulates
+):
+    async def no_failure(*_):
+        return None
+
+    sale = f"wind_up --cluster 1 --payer {customer} --document sale --price 100500 --yes"
+    (call,) = ids_in(terminal.old(sale, trustee).stdout)
+    for office in (lent.lender, issuer):
+        terminal.ok(f"consent approve 1 {call}", office)
+    pass_days(30)
+    lent.scenario.give_usd(customer, 100_500 * USD)
+    if not node_simulates:
+        monkeypatch.setattr(plan, "_first_failure", no_failure)
+    nonce = customer.nonce
+
+    result = terminal.run(f"consent execute 1 {call}", customer)
+
+    assert result.exit_code == 1
+    assert "of the debt unpaid" in result.stderr
+    assert customer.nonce - nonce == (0 if node_simulates else 2)
+    assert lent.scenario.system.stablecoin.allowance(customer, lent.raised.vehicle) == 0
+
+
+def test_old_spellings__borrow_consent_act__open_the_loan(
+    terminal, borrowing, terms, issuer, trustee
+):
+    assert terminal.old(f"borrow --cluster 1 {terms}", issuer, answer="n").exit_code == 1
+    assert "nothing waits" in terminal.old("consent --cluster 1").stdout
+    (call,) = ids_in(terminal.old(f"borrow --cluster 1 {terms} --yes", issuer).stdout)
+
+    terminal.old(f"consent --cluster 1 --call {call} --object", trustee)
+    assert "the trustee objected" in terminal.old("consent --cluster 1").stdout
+    assert terminal.old(f"consent --cluster 1 --call {call} --sponsor TEST::1").exit_code == 2
+    terminal.old(f"consent --cluster 1 --call {call}", trustee)
+
+    assert terminal.old(f"act --cluster 1 --call {call} --yes").stdout == "done\n"
+    assert borrowing.facility.loan().terms.principalUsd6 == PRINCIPAL
+    assert ids_in(terminal.old("consent --cluster 1 --operator TEST::1 --yes", trustee).stdout)

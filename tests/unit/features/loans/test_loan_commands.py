@@ -1,0 +1,224 @@
+"""Lending, repaying, claiming and watching a loan, by the commands that people run."""
+
+import io
+import re
+
+import pytest
+from ape import chain
+from rich.console import Console
+
+from rackstream.chain import signer
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.domain.revenue.repayment_tables import level_payments
+from rackstream.errors import ContractReverted
+from rackstream.features.loans.reader import loans as loan_reader
+from rackstream.formatting import price, utc
+from tests.support.borrowing import PRINCIPAL, RATE_BPS
+from tests.support.raising import DAY
+from tests.support.scenario import USD, travel_to
+
+pytestmark = pytest.mark.usefixtures("borrowing")
+
+
+def pass_days(days):
+    travel_to(int(chain.pending_timestamp) + days * DAY)
+
+
+def test_fund__loan_not_open__is_refused(terminal, relayer):
+    assert "the loan is not open" in terminal.refused("loan fund 1 --amount 100000", relayer)
+
+
+def test_fund__what_the_rules_refuse__is_refused_with_rule_and_limit(
+    terminal, opened, relayer, customer
+):
+    for options, account, message in (
+        ("100000.000001", relayer, r"\$100,000.000001 is more .* \$100,000.00: .*principal"),
+        ("9999.999999", relayer, r"\$9,999.999999 .* a tenth .* \$10,000.00\b"),
+        ("100000", customer, f"{customer} is not admitted"),
+        ("100000", relayer, r"has \$0.00, and this needs \$100,000.00"),
+        ("100000 --loan 2", relayer, "cluster 1 has 1 loan:"),
+    ):
+        assert re.search(message, terminal.refused(f"loan fund 1 --amount {options}", account))
+    pass_days(1)
+    refusal = terminal.refused("loan fund 1 --amount 100000", relayer)
+    assert re.search(r"disputed or too old: .* the limit is 180", refusal)
+
+
+def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened):
+    coin, supplier = opened.scenario.system.stablecoin, opened.raised.supplier
+    before = coin.balanceOf(supplier)
+    opened.scenario.give_usd(opened.lender, PRINCIPAL)
+
+    result = terminal.run("loan fund 1 --amount 100000", opened.lender)
+
+    shown = result.stderr.partition("Sign?")[0]
+    assert "up to $100,000.00 at 12.00 % interest a year; $0.00 is lent" in shown
+    assert "repaid over 12 periods of 30 days" in shown
+    assert "largest payment if all is lent: $8,8" in shown
+    assert "already lent" not in result.stdout
+    assert coin.balanceOf(supplier) - before == PRINCIPAL
+    assert opened.facility.balanceOf(opened.lender) == PRINCIPAL
+
+
+def test_fund__total_repeated__lends_only_the_rest(terminal, opened):
+    opened.scenario.give_usd(opened.lender, 2 * PRINCIPAL)
+
+    for total in (25_000, 100_000):
+        said = terminal.old(f"lend --cluster 1 --total {total}", opened.lender).stdout
+        assert "nothing sent" in terminal.ok(f"loan fund 1 --total {total}", opened.lender)
+        assert opened.facility.lentUsd6() == total * USD
+
+    assert f"{opened.lender} has already lent $25,000.00 to this loan" in said
+
+
+def test_fund__deposit_not_mined_yet__sends_nothing(terminal, opened, monkeypatch):
+    lender, facility, part = opened.lender, opened.facility, 25_000 * USD
+    opened.scenario.give_usd(lender, PRINCIPAL)
+    opened.scenario.system.stablecoin.approve(facility, PRINCIPAL, sender=lender)
+    data = "0x" + bytes(facility.deposit.encode_input(part, lender)).hex()
+    monkeypatch.setattr(signer, "MINING_SECONDS", -1)
+    request = chain.provider.make_request
+    request("evm_setAutomine", [False])
+    try:
+        deposit = {"from": lender.address, "to": facility.address, "data": data}
+        request("eth_sendTransaction", [deposit | {"gas": hex(10**6)}])
+        assert "1 pending transaction" in terminal.refused("loan fund 1 --total 25000", lender)
+    finally:
+        request("evm_mine", [])
+        request("evm_setAutomine", [True])
+
+    assert "nothing sent" in terminal.ok("loan fund 1 --total 25000", lender)
+    assert facility.lentUsd6() == part
+
+
+@pytest.mark.parametrize("name", ["lend", "repay", "give_back"])
+def test_payment_options__both_neither_or_zero__are_refused(terminal, name):
+    for options in ("", "--amount 1 --total 1", "--amount 0", "--total 0"):
+        assert terminal.old(f"{name} --cluster 1 {options}").exit_code == 2
+
+
+def test_repay__a_part_then_more_than_the_debt__takes_what_is_owed_once(terminal, lent, customer):
+    coin, facility = lent.scenario.system.stablecoin, lent.facility
+    lent.scenario.give_usd(customer, 2 * PRINCIPAL)
+    pass_days(1)
+
+    assert "$1,000.00 repaid" in terminal.old("repay --cluster 1 --total 1000", customer).stdout
+    assert "nothing sent" in terminal.ok("loan repay 1 --total 1000", customer)
+    assert terminal.json("loan repay 1 --total 200000", customer)["debtUsd6"] == "0"
+    assert "nothing sent" in terminal.ok("loan repay 1 --total 200000", customer)
+
+    assert coin.balanceOf(customer) == PRINCIPAL - facility.loan().interestUsd6
+    assert coin.allowance(customer, facility) == 0
+
+
+def test_repay__lending_is_open__takes_only_the_interest(terminal, opened, customer):
+    for account in (opened.lender, customer):
+        opened.scenario.give_usd(account, PRINCIPAL)
+    terminal.ok("loan fund 1 --amount 50000", opened.lender)
+    pass_days(1)
+
+    result = terminal.run("loan repay 1 --amount 100000", customer)
+
+    assert "only the interest can be repaid: $16.4" in result.stderr
+    assert "$16.4" in result.stdout
+    assert opened.facility.loan().principalUsd6 == PRINCIPAL // 2
+
+
+def test_claim__income_of_a_month__pays_the_first_instalment(terminal, lent, customer):
+    travel_to(lent.facility.loan().startsAt + 30 * DAY)
+    lent.earn(customer, 90_000 * USD)
+    assigned = lent.scenario.system.waterfall.tranches(1)[1][0]
+    point = level_payments(RATE_BPS, 12)[0]
+    assert assigned > PRINCIPAL * (10_000 - point) // 10_000
+    line = f"loan claim 1 --owner {lent.lender}"
+
+    result = terminal.run(line, customer)
+
+    # The division among vault shares keeps a fraction of a unit.
+    paid = lent.scenario.system.stablecoin.balanceOf(lent.lender)
+    assert assigned - 1 <= paid <= assigned
+    assert f"Pay out {price(paid)} " in result.stderr
+    assert f"{price(paid)} paid to {lent.lender}" in result.stdout
+    assert "nothing to claim" in terminal.ok(line, customer)
+
+
+def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
+    terminal, lent, customer, registrar, trustee
+):
+    travel_to(lent.facility.loan().startsAt + 30 * DAY)
+    lent.earn(customer, 90_000 * USD)
+    system = lent.scenario.system
+    arguments = 1, lent.raised.vehicle, customer
+    call = system.registry.replaceIssuer.encode_input(*arguments)
+    system.authority.schedule(system.registry, call, 0, sender=registrar)
+    notice = system.authority.hashOperation(registrar, system.registry, call)
+    travel_to(int(system.authority.getSchedule(notice)))
+    system.registry.replaceIssuer(*arguments, sender=registrar)
+
+    said = terminal.old("claim_loan --cluster 1", lent.lender).stdout
+    terminal.old("sweep_cash --cluster 1 --on --document covenant", trustee)
+
+    assert f"paid to {lent.lender}" in said
+    assert lent.facility.loan().isSwept
+    terminal.old("sweep_cash --cluster 1 --off --document covenant", trustee)
+    assert not lent.facility.loan().isSwept
+
+
+def test_cash_sweep__start_and_stop__follows_the_trustee(terminal, opened, trustee, issuer):
+    assert "trustee" in terminal.refused("loan cash-sweep start 1 --document a", issuer)
+    assert "repays the loan" in terminal.ok("loan cash-sweep start 1 --document a", trustee)
+    assert opened.facility.loan().isSwept
+    terminal.ok("loan cash-sweep stop 1 --document b", trustee)
+    assert not opened.facility.loan().isSwept
+
+
+def test_list__one_cluster_cannot_be_read__shows_the_others(terminal, lent, monkeypatch):
+    read = loan_reader.read_loans
+
+    async def refuse_another(platform, cluster_id, block):
+        if cluster_id != 1:
+            raise ContractReverted("Broken", {})
+        return await read(platform, cluster_id, block)
+
+    monkeypatch.setattr(loan_reader, "read_loans", refuse_another)
+    lent.scenario.register_cluster()
+
+    shown, document = terminal.ok("loan list"), terminal.json("loan list")
+
+    assert "cannot be read" in shown
+    assert "Senior <b>loan</b>" in shown
+    assert [(loan["clusterId"], loan["rank"]) for loan in document["loans"]] == [(1, 1)]
+    assert [failure["clusterId"] for failure in document["unreadable"]] == [2]
+
+
+def test_list__an_hour_without_a_distribution__is_on_schedule(terminal, lent):
+    travel_to(int(chain.pending_timestamp) + 3_600)
+
+    assert "on schedule" in terminal.ok("loan list")
+
+
+def test_view__open_and_nothing_lent__shows_the_schedule(terminal, opened):
+    shown = terminal.ok("loan view 1")
+
+    assert "Schedule of loan 1 if all is lent" in shown
+    assert "$8,8" in shown
+    assert terminal.json("loan view 1")["loans"][0]["lendableUsd6"] == str(PRINCIPAL)
+
+
+def test_console__a_month_late__shows_coverage_schedule_and_delay(lent, records):
+    first_due = lent.facility.loan().startsAt + 30 * DAY
+    travel_to(first_due + 60)
+    output = io.StringIO()
+    verbs = InvestorConsole(records, Console(file=output, width=160)).verbs()
+
+    verbs["loans"]()
+    verbs["loan"](1)
+    verbs["loan"](99)
+
+    shown = output.getvalue()
+    assert "30 days behind" in shown
+    assert "DSCR = income after running cost ÷ interest and principal that fell due" in shown
+    assert "$0.00 ÷ $8,8" in shown
+    assert utc(first_due) in shown
+    assert "Senior <b>loan</b>" in shown
+    assert "99" in shown.splitlines()[-1]
