@@ -10,12 +10,14 @@ from typing import Any
 from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 
+from rackstream.deployment.record import Record
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.revenue.payment_trace import Part, PaymentTrace, Place, ProvenReceipt
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.signing.signatures import Signer
+from rackstream.features.payments.reader import trace_payment
 from rackstream.types import Address, ClusterId, Digest
 from tests.support.payments import CollectingGateway
 
@@ -101,3 +103,7 @@ def by_place(ways: Sequence[PaymentTrace]) -> dict[tuple[Place, str | None, str 
         for part in way.parts:
             found[of(part)] = found.get(of(part), Fraction(0)) + part.amount
     return found
+
+
+def follow(record: Record, proven: ProvenReceipt) -> PaymentTrace:
+    return record.read(lambda platform: trace_payment(platform, proven))

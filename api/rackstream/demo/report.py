@@ -22,6 +22,7 @@ from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.domain.signing.codec import json_integer
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.payments.tables import trace_tables
 from rackstream.formatting import dollars, exact_dollars, percent, shares
 from rackstream.localnet.cluster_setup import MODEL, PRICE
 from rackstream.recordings.gpu_trace import Trace
@@ -93,7 +94,7 @@ def print_report(result: DemoResult, output: Console) -> None:
     output.print(_holder_table(result))
     if result.end.share_loan is not None:
         output.print(_share_loan_table(result.end.share_loan))
-    for table in _way_tables(result.way):
+    for table in trace_tables(result.way):
         output.print(table)
     output.print(_equation_table(result.equations))
     output.print(conservation(result), soft_wrap=True)
@@ -235,14 +236,6 @@ def _inference_table(result: DemoResult) -> Table:
     ):
         table.add_row(what, value)
     return table
-
-
-def _way_tables(way: PaymentTrace) -> list[Table]:
-    """The trace of the most expensive request."""
-    # Importing ape replaces the handler of Ctrl-C; `cluster_setup.connected` has restored it.
-    from rackstream.cli.console import payment_trace
-
-    return payment_trace.tables(way)
 
 
 def tenths(value: int, unit: int) -> str:

@@ -212,7 +212,8 @@ async def get_trace(
     amount paid: the charge or, for x402, the whole payment, including what was returned to the
     payer.
 
-    `rackstream run trace` does the same without trusting this gateway. One trace runs at a time.
+    `rackstream payment trace` does the same without trusting this gateway.
+    One trace runs at a time.
     """
     mark_unpaid(request)
     gateway = gateway_of(request)

@@ -14,9 +14,12 @@ from typing import TYPE_CHECKING
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.deployments import save as save_deployment
 from rackstream.chain.views import word_of
-from rackstream.domain.payments.prices import Price, Quote
+from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.payments import fleet_file
+from rackstream.features.payments import plans as payments
+from rackstream.features.payments.reader import find_model
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.dev_accounts import Account
 from rackstream.localnet.local_financing import OFFERED_SHARES, SUBSCRIPTIONS, LocalFinancing
@@ -28,7 +31,6 @@ if TYPE_CHECKING:
     from ape.api import AccountAPI
 
     from rackstream.deployment.record import Record
-    from rackstream.deployment.system import System
 
 USD = 10**6
 SHARE = 10**6
@@ -176,7 +178,6 @@ def open_cluster(
     from rackstream.deployment.record import Record
     from rackstream.localnet.offering_setup import OfferingSetup, admit
     from rackstream.localnet.reporter_setup import account_of, set_up
-    from rackstream.operations import payments
 
     actors = accounts.test_accounts
 
@@ -252,8 +253,8 @@ def open_cluster(
         strict=True,
     ):
         payer = actors[customer.index]
-        payments.deposit(system, INFERENCE_FUNDS_USD6, customer.address, payer)
-        authorise(system, session, INFERENCE_FUNDS_USD6, payer)
+        record.send(payer, payments.deposit, INFERENCE_FUNDS_USD6)
+        authorise(record, session, INFERENCE_FUNDS_USD6, payer)
     first_epoch = int(system.registry.cluster(cluster_id).firstEpoch)
     return replace(opened_of(record.deployment, gpus, cluster, first_epoch), financing=financing)
 
@@ -324,25 +325,26 @@ def _sell(
 ) -> None:
     from rackstream.deployment import network
     from rackstream.localnet.reporter_setup import account_of
-    from rackstream.operations import models, quotes
 
-    system = record.system()
     owner = dev_accounts.MODEL_OWNER.address
-    if not models.is_registered(record, system, MODEL, owner):
+    if record.read(lambda platform: find_model(platform, owner, MODEL)) is None:
         account = account_of(dev_accounts.MODEL_OWNER)
-        models.register(system, MODEL, owner, ROYALTY_BPS, bytes(32), account)
+        record.send(account, payments.register_model, MODEL, ROYALTY_BPS)
     now = network.newest_time()
     # The same price at every load, so that the cost of a request can be computed.
     quote = Quote(cluster_id, MODEL, PRICE, PRICE, now, now + 10 * YEAR_SECONDS, owner)
-    server = quotes.Server(cluster_id, upstream_url, SLOTS, {MODEL: MODEL}, MODEL)
-    quotes.put(fleet, quotes.sign(system, quote, operator), server)
+    server = fleet_file.Server(cluster_id, upstream_url, SLOTS, {MODEL: MODEL}, MODEL)
+    signer = network.signer_of(operator)
+    message = record.read(lambda platform: payments.quote_message(platform, signer.address, quote))
+    signed = SignedQuote(quote, signer.address, signer.sign(message.typed_data()))
+    fleet_file.put_quote(fleet, signed, server)
 
 
-def authorise(system: System, key: Account, limit_usd6: int, payer: AccountAPI) -> None:
+def authorise(record: Record, key: Account, limit_usd6: int, payer: AccountAPI) -> None:
     """Authorise a session key of the payer at the gateway, with a limit."""
     from rackstream.deployment import network
 
     until = network.newest_time() + 10 * YEAR_SECONDS
-    system.payments.authorise(
-        key.address, dev_accounts.GATEWAY.address, limit_usd6, until, sender=payer
+    record.send(
+        payer, payments.authorise, key.address, dev_accounts.GATEWAY.address, limit_usd6, until
     )

@@ -353,7 +353,7 @@ def _open(
             on_step=say,
         )
         payer = accounts.test_accounts[dev_accounts.CUSTOMERS[0].index]
-        cluster_setup.authorise(Record(options.deployments).system(), _TRIAL, _TRIAL_USD6, payer)
+        cluster_setup.authorise(Record(options.deployments), _TRIAL, _TRIAL_USD6, payer)
     node.checkpoint()
     return opened
 

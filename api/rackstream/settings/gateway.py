@@ -52,7 +52,7 @@ class GatewaySettings(BookkeepingSettings):
     """Folder with the deployment record `<chain id>.json`."""
 
     fleet: Path
-    """File with prices and model servers, written by `rackstream run quote`."""
+    """File with prices and model servers, written by `rackstream model quote`."""
 
     data_dir: Path = Path("var/gateway")
     """Data folder of the PostgreSQL server that the gateway starts, for this gateway alone."""

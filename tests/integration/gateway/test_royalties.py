@@ -19,7 +19,6 @@ from rackstream.audit.checks.models import ModelCheck
 from rackstream.audit.checks.receipt_source import ReceiptSource
 from rackstream.audit.system_audit import receipt_domain
 from rackstream.chain.client import ChainClient
-from rackstream.cli.console import payment_trace
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
@@ -27,6 +26,7 @@ from rackstream.domain.payments.model_statement import (
 )
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.revenue.payment_trace import Place
+from rackstream.features.payments.receipts import fetch_receipt
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.integration.gateway.test_trace import ask, follow
@@ -61,13 +61,13 @@ async def test_collect__model_with_owner__pays_exact_royalty(
     before, had = owed(shop), shop.income()
     customer = shop.customer(3, 5 * USD)
     ids = [ask(shop, customer, question) for question in ("What is a rack?", "And a stream?")]
-    told = [payment_trace.fetch(shop.gateway.url, one) for one in ids]
+    told = [fetch_receipt(shop.gateway.url, one) for one in ids]
     charges = [one.receipt.charge_usd6 for one in told]
     until(lambda: shop.collected(customer) == sum(charges), "the charges collected")
 
     royalty = owed(shop) - before
     assert shop.income() - had == sum(charges) - royalty
-    ways = [await follow(shop, payment_trace.fetch(shop.gateway.url, one)) for one in ids]
+    ways = [await follow(shop, fetch_receipt(shop.gateway.url, one)) for one in ids]
     # The royalty is rounded down once per batch, and the number of batches varies.
     exact = Fraction(sum(charges) * ROYALTY_BPS, 10_000)
     assert exact - len(ids) < royalty <= exact

@@ -9,8 +9,8 @@ import httpx
 
 from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
-from rackstream.cli.console import payment_trace
 from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, ProvenReceipt
+from rackstream.features.payments.receipts import fetch_receipt
 from rackstream.localnet import dev_accounts
 from rackstream.localnet.anvil import rpc
 from rackstream.types import LOCAL_CHAIN_ID, Address
@@ -61,13 +61,13 @@ async def test_trace__collected_distributed_and_streaming__matches_the_contracts
         backer, "Waterfall", waterfall, "receiveIncome", CLUSTER, 1_000 * USD, 1, bytes(32)
     )
     ids = [ask(shop, customer, question) for question in ("What is a rack?", "And a stream?")]
-    charged = sum(payment_trace.fetch(shop.gateway.url, one).receipt.charge_usd6 for one in ids)
+    charged = sum(fetch_receipt(shop.gateway.url, one).receipt.charge_usd6 for one in ids)
     until(lambda: shop.collected(customer) == charged, "the charges collected")
     shop.transact(backer, "Waterfall", waterfall, "distribute", CLUSTER)
     rpc(shop.anvil.port, "evm_increaseTime", 7 * HOUR)
     rpc(shop.anvil.port, "evm_mine")
 
-    ways = [await follow(shop, payment_trace.fetch(shop.gateway.url, one)) for one in ids]
+    ways = [await follow(shop, fetch_receipt(shop.gateway.url, one)) for one in ids]
 
     url = f"{shop.gateway.url}/v1/receipts/{ids[0]}/trace"
     told = await asyncio.to_thread(httpx.get, url, timeout=30)

@@ -14,8 +14,8 @@ import pytest
 from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Waterfall
-from rackstream.cli.console import payment_trace
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
+from rackstream.features.payments.receipts import fetch_receipt
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.market import PAYER, USDC, Market
 from tests.support.market_gateway import (
@@ -109,7 +109,7 @@ async def test_trace__paid_by_x402__ends_at_every_shareholder_exactly(
     assert found["holder"] > 0
     assert found["streaming"] > 0
     # A trace from the chain and the receipt alone gives the same result.
-    proven: ProvenReceipt = await asyncio.to_thread(payment_trace.fetch, gateway.url, receipt_id)
+    proven: ProvenReceipt = await asyncio.to_thread(fetch_receipt, gateway.url, receipt_id)
     assert proven.root is not None
     way = await PaymentTracer(client, deployment_of(market)).trace(proven)
     assert (way.paid_usd6, way.transfer) != (0, None)

@@ -20,7 +20,7 @@ from rackstream.cli.console import views
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
-from rackstream.operations import clusters, income, payments
+from rackstream.operations import clusters, income
 from rackstream.operations.lifecycle import retirement
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
@@ -366,7 +366,8 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     assert "has received no payments for inference yet" in shown("inference", 1)
     system, hot = market.system, key_of("hot")
     market.life.give_usd(customer, 10 * USD)
-    payments.deposit(system, 10 * USD, str(customer.address), customer)
+    system.stablecoin.approve(system.payments, 10 * USD, sender=customer)
+    system.payments.deposit(10 * USD, sender=customer)
     system.payments.authorise(hot.address, keeper, 10 * USD, FOREVER, sender=customer)
     till = CollectingGateway(system.payments, keeper, (1,))
     roots = [bytes([number]) * 32 for number in (1, 2)]

@@ -8,10 +8,10 @@ import pytest
 from ape.api import AccountAPI
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.cli.console import payment_trace, revenue_audit, statements
+from rackstream.cli.console import revenue_audit, statements
 from rackstream.deployment.record import Record
 from rackstream.errors import EventsUnavailable
-from rackstream.operations import sweeps
+from rackstream.features.payments.reader import find_stuck, trace_payment
 from rackstream.types import Address
 from tests.support.revenue import Books
 
@@ -29,10 +29,10 @@ def test_queries__node_without_the_first_event__refused_by_name(
     (proven,) = charged(1_000)
     monkeypatch.setattr(Deployment, "origin", MISSING)
     for query in (
-        lambda: sweeps.find(record, books.cluster_id),
+        lambda: record.read(lambda platform: find_stuck(platform, books.cluster_id)),
         lambda: revenue_audit.read_hours(record, books.cluster_id),
         lambda: statements.read(record, Address(str(holder.address)), 2026, "UTC"),
-        lambda: payment_trace.follow(record, proven),
+        lambda: record.read(lambda platform: trace_payment(platform, proven)),
     ):
         with pytest.raises(EventsUnavailable):
             query()

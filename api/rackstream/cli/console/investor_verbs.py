@@ -21,7 +21,7 @@ from rich.console import Console
 from rich.table import Table
 
 from rackstream.chain.views import ClusterStatus
-from rackstream.cli.console import payment_trace, revenue_audit, statements, views
+from rackstream.cli.console import revenue_audit, statements, views
 from rackstream.cli.console.loan_verbs import LoanVerbs
 from rackstream.cli.console.offering_verbs import OfferingVerbs
 from rackstream.cli.console.share_loan_verbs import ShareLoanVerbs
@@ -30,10 +30,12 @@ from rackstream.cli.console.trade_verbs import TradeVerbs
 from rackstream.cli.console.wallets import account_of, address_of, sender_for
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.errors import NotFound, UnknownCluster
+from rackstream.features.payments.commands import payments
 from rackstream.features.share_loans.messages import describe_phase
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.shares.contract import WHOLE
 from rackstream.formatting import dollars, percent, shares, units
+from rackstream.kit.cli.ape_bridge import call_verb
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.tables import (
     gpu_hours,
@@ -43,11 +45,10 @@ from rackstream.kit.cli.tables import (
     standard_output,
     table_of,
 )
-from rackstream.operations import sweeps
-from rackstream.operations.command_line import open_record, signer
+from rackstream.operations.command_line import open_record
 from rackstream.operations.income import claim_many
 from rackstream.statement.files import kind_of, write
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.types import Address
 
 DEPLOYMENTS_VARIABLE = "RACKSTREAM_DEPLOYMENTS_DIR"
 EPOCHS_SHOWN = 12
@@ -241,15 +242,8 @@ class InvestorConsole:
 
         `who` sends the transactions and pays the gas. Default on a local chain: TEST::0.
         """
-        record = open_record(self._directory)
-        is_local = who is None and record.chain_id == LOCAL_CHAIN_ID
-        sender = signer(None) if is_local else account_of(who)
-        found = sweeps.find(record, cluster_id)
-        for outcome in sweeps.forward(record, found, sender):
-            style = "red" if outcome.has_failed else None
-            self._output.print(outcome.text, style=style, markup=False, highlight=False)
-        if not found:
-            self._output.print("There are no stuck payments.")
+        account = None if who is None else account_of(who)
+        call_verb(payments.sweep, self._directory, self._output, account, cluster_id=cluster_id)
 
     def uptime(self, cluster_id: int, epochs: int = EPOCHS_SHOWN) -> None:
         """A cluster's availability and utilisation, in total and in its last hours."""
@@ -325,10 +319,7 @@ class InvestorConsole:
 
     def trace(self, receipt_id: str, gateway: str) -> None:
         """Where the dollars of one request are now, by its receipt id and gateway's URL."""
-        record = open_record(self._directory)
-        trace = payment_trace.follow(record, payment_trace.fetch(gateway, receipt_id))
-        for table in payment_trace.tables(trace):
-            self._output.print(table)
+        call_verb(payments.trace, self._directory, self._output, receipt_id=receipt_id, url=gateway)
 
     def help(self, thing: object = None) -> None:
         """This list. `help(object)` is Python's help."""

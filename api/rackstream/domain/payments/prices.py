@@ -169,7 +169,7 @@ class SignedQuote:
         if "modelOwner" not in data:
             # It is part of the signed message: without it, no signature would match.
             raise Malformed(
-                "modelOwner", None, "an address or null, signed by `rackstream run quote`"
+                "modelOwner", None, "an address or null, signed by `rackstream model quote`"
             )
         model, owner = data.get("model"), data["modelOwner"]
         if not isinstance(model, str) or not 0 < len(model) <= MAX_MODEL_CHARS:

@@ -13,27 +13,25 @@ from urllib.parse import parse_qs
 
 from fastapi import Request, Response
 
-from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import ModelRegistry
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
 from rackstream.domain.payments.model_statement import (
     ModelStatement,
     SignedModelStatement,
-    model_domain,
 )
 from rackstream.domain.revenue.payment_trace import EVENTS, PLACES, PaymentTrace, ProvenReceipt
 from rackstream.domain.signing.codec import parse_json
 from rackstream.errors import (
     BadSignature,
     Busy,
-    ContractReverted,
     Incoherent,
     InvalidInput,
     NotFound,
     Oversized,
     RackstreamError,
 )
+from rackstream.features.payments.reader import read_model, statement_domain, trace_payment
 from rackstream.kit.caches import Turns
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, site_of
@@ -59,8 +57,7 @@ class ReceiptReader:
     """Checks receipts and statements, and traces payments. A trace takes many calls to the node."""
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:
-        self._client = client
-        self._deployment = deployment
+        self._platform = Platform(client, deployment)
         self._turns = Turns(_AT_A_TIME, _MAX_WAITING)
 
     async def read(self, receipt: str, statement: str) -> PaidRequest:
@@ -74,8 +71,7 @@ class ReceiptReader:
             stated = None
             if statement.strip():
                 stated = await self._stated(statement, proven.receipt.model)
-            tracer = PaymentTracer(self._client, self._deployment)
-            return PaidRequest(await tracer.trace(proven), stated)
+            return PaidRequest(await trace_payment(self._platform, proven), stated)
 
     async def _stated(self, text: str, model: str) -> ModelStatement:
         signed = SignedModelStatement.from_json(parse_json(text.encode(), "statement"))
@@ -86,14 +82,8 @@ class ReceiptReader:
                 value=found.name,
                 limit=model,
             )
-        registry = self._deployment.address_of("ModelRegistry")
-        try:
-            owner, weights = await ModelRegistry(self._client, registry).owner_and_weights(
-                found.model_id
-            )
-        except ContractReverted:
-            raise NotFound(f"{found.owner} has not registered the model {found.name!r}") from None
-        signed.verify(model_domain(self._deployment.chain_id, registry), owner, weights)
+        registered = await read_model(self._platform, found.owner, found.name)
+        signed.verify(statement_domain(self._platform), registered.owner, registered.weights_hash)
         return found
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
+from rackstream.audit.stuck_payments import StuckPaymentFinder
 from rackstream.chain.views import Block
-from rackstream.formatting import dollars
+from rackstream.features.payments.plans import forwarding
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 
 
@@ -28,9 +28,8 @@ class StuckPaymentTasks(TaskFinder):
             self._stuck.labels(cluster_id).set(sum(payment.amount_usd6 for payment in late))
             stuck += late
         min_usd6 = self.context.min_usd6
-        return [self._task(payment) for payment in stuck if payment.amount_usd6 >= min_usd6]
-
-    def _task(self, payment: StuckPayment) -> Task:
-        text = f"Forward {dollars(payment.amount_usd6)} from {payment.place}."
-        contract = self.platform.contract(payment.contract)
-        return Task(payment.id, contract.step(payment.function, *payment.arguments, text=text))
+        return [
+            Task(payment.id, forwarding(self.platform, payment))
+            for payment in stuck
+            if payment.amount_usd6 >= min_usd6
+        ]

@@ -2,11 +2,11 @@
 
 The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
 
-    {"quotes": [signed quote, …],                            `rackstream run quote` writes these
+    {"quotes": [signed quote, …],                            `rackstream model quote` writes these
      "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 64, "gpus": ["GPU-5fd4…", …],
                     "models": {"llama-3-70b": "meta-llama/Meta-Llama-3-70B"},
                     "tokenizer": "rackstream-ngram", "apiKeyFile": "/run/secrets/upstream"}],
-     "statements": [signed statement about a model, …]}      `rackstream run models --statement`
+     "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
 `models` maps the name that customers use to the server's own name. A server gets no requests while
 one of its `gpus` is leased (`lease_monitor`). The others are ranked by:

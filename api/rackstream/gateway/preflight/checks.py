@@ -218,7 +218,7 @@ async def _fleet(
     except ConfigurationError as error:
         yield bad(
             "fleet",
-            f"{error.message}; `rackstream run quote` writes the file of {_PREFIX}FLEET",
+            f"{error.message}; `rackstream model quote` writes the file of {_PREFIX}FLEET",
         )
         return
     yield good(

@@ -68,7 +68,7 @@ async def _cluster(
             return bad(
                 subject,
                 f"{name}: {operator} signed a quote but is not its operator; no request is served"
-                " there until its operator signs one (`rackstream run quote`), or this account is"
+                " there until its operator signs one (`rackstream model quote`), or this account is"
                 " appointed (`rackstream cluster appoint`)",
             )
     if status is not ClusterStatus.LIVE:
@@ -96,7 +96,7 @@ async def leases(
                 yield noted(
                     "lease",
                     f"{server.host} may use leased GPUs of cluster {cluster_id}: name its GPUs in"
-                    " the fleet file (`rackstream run quote --uuids`)",
+                    " the fleet file (`rackstream model quote --uuids`)",
                 )
 
 
@@ -114,9 +114,7 @@ async def quotes(
         try:
             await require_registered(models, signed.quote)
         except ConfigurationError as error:
-            yield bad(
-                "model", f"{error.message}; register it with `rackstream run models --register`"
-            )
+            yield bad("model", f"{error.message}; register it with `rackstream model register`")
         else:
             yield good(
                 "model", f"{signed.quote.model!r} is registered by {signed.quote.model_owner}"
@@ -134,7 +132,7 @@ async def statements(
         except ConfigurationError as error:
             yield bad(
                 "statement",
-                f"{error.message}; `rackstream run models --statement` signs a new one",
+                f"{error.message}; `rackstream model sign-statement` signs a new one",
             )
         else:
             yield good("statement", f"{name!r} is described by its owner {signed.statement.owner}")
@@ -146,7 +144,7 @@ def _quote(signed: SignedQuote, now: int) -> Finding:
     if quote.valid_until <= now:
         return bad(
             "quote",
-            f"{text}, expired {_utc(quote.valid_until)}: renew it with `rackstream run quote`",
+            f"{text}, expired {_utc(quote.valid_until)}: renew it with `rackstream model quote`",
         )
     if quote.valid_from > now:
         return noted("quote", f"{text}, is valid only from {_utc(quote.valid_from)}")

@@ -1,76 +1,24 @@
-"""Fetches a receipt, traces its payment and shows the trace as tables.
-
-`rackstream.audit.payment_tracer` does the tracing.
-"""
+"""The trace of a payment as tables."""
 
 from __future__ import annotations
 
 from fractions import Fraction
-from pathlib import Path
 
-import httpx
 from rich.markup import escape
 from rich.table import Table
 
-from rackstream.audit.payment_tracer import PaymentTracer
-from rackstream.config_files import read_json
-from rackstream.deployment.network import query_chain
-from rackstream.deployment.record import Record
-from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.domain.revenue.payment_trace import (
     EVENTS,
     PLACES,
     Part,
     PaymentTrace,
-    ProvenReceipt,
 )
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import Incoherent, InvalidInput, NotFound, reason_of
 from rackstream.formatting import fine_dollars, units, utc
 from rackstream.kit.cli.tables import numbers, table_of
 
 
-def fetch(url: str, receipt_id: str) -> ProvenReceipt:
-    """Request a receipt from the gateway at `url`.
-
-    Raises NotFound with the gateway's message, InvalidInput if the answer is not a receipt.
-    """
-    parse_receipt_id(receipt_id)
-    path = f"/v1/receipts/{receipt_id}"
-    try:
-        response = httpx.get(url.rstrip("/") + path, timeout=30)
-        content = response.json()
-    except (httpx.HTTPError, ValueError) as error:
-        raise InvalidInput(
-            f"the gateway at {url} gave no valid answer: {reason_of(error)}", value=url
-        ) from error
-    if response.status_code != httpx.codes.OK:
-        raise NotFound(str(content.get("detail", response.status_code)), value=path)
-    proven = ProvenReceipt.from_json(content)
-    if proven.receipt.id.hex() != receipt_id.lower():
-        raise Incoherent(
-            f"{url} returned receipt {proven.receipt.id.hex()}, expected {receipt_id}",
-            value=proven.receipt.id.hex(),
-            limit=receipt_id,
-        )
-    return proven
-
-
-def read(path: Path) -> ProvenReceipt:
-    """Read a gateway's answer with a receipt from a file. Raises InvalidInput."""
-    return ProvenReceipt.from_json(read_json(path))
-
-
-def follow(record: Record, proven: ProvenReceipt) -> PaymentTrace:
-    """Trace a receipt's payment up to the newest block. Raises as `PaymentTracer.trace`."""
-    return query_chain(
-        record.chain_id,
-        lambda client: PaymentTracer(client, record.deployment).trace(proven),
-        origin=record.deployment.origin,
-    )
-
-
-def tables(trace: PaymentTrace) -> list[Table]:
+def trace_tables(trace: PaymentTrace) -> list[Table]:
     """A trace as tables: the request, the events so far, and where the dollars are."""
     receipt = trace.receipt
     facts = table_of(f"Request {receipt.id.hex()}", "property", "value")
@@ -99,7 +47,7 @@ def tables(trace: PaymentTrace) -> list[Table]:
     numbers(places, "dollars", "exactly, in $0.000001")
     for part in trace.parts:
         places.add_row(
-            PLACES[part.place], _whose(part), fine_dollars(part.amount), _exactly(part.amount)
+            PLACES[part.place], _recipient(part), fine_dollars(part.amount), _exactly(part.amount)
         )
     places.add_section()
     paid = Fraction(trace.paid_usd6)
@@ -116,7 +64,7 @@ def _transferred(trace: PaymentTrace) -> list[tuple[str, str]]:
     return [("paid by x402", paid), ("authorisation nonce", to_hex(transfer.nonce))]
 
 
-def _whose(part: Part) -> str:
+def _recipient(part: Part) -> str:
     lines = [part.who or ""]
     if part.until is not None:
         lines = [f"holders until {utc(part.until)}"]

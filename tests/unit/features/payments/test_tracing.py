@@ -12,11 +12,9 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
-from rich.console import Console
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import EARNED_SCALE
-from rackstream.cli.console import payment_trace
 from rackstream.deployment.record import Record
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.payments.work import NO_MODEL, model_id_of
@@ -24,7 +22,7 @@ from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, 
 from rackstream.errors import BadSignature, Incoherent, NodeRefused, NotFound
 from rackstream.types import Address
 from tests.support.payments import FEE_NOTICE
-from tests.support.receipts import Counter, amount_in, by_place
+from tests.support.receipts import Counter, amount_in, by_place, follow
 from tests.support.revenue import Books
 from tests.support.scenario import SHARE, USD
 
@@ -32,7 +30,7 @@ HOUR = 3_600
 
 
 def follow_all(record: Record, proven: list[ProvenReceipt]) -> list[PaymentTrace]:
-    return [payment_trace.follow(record, one) for one in proven]
+    return [follow(record, one) for one in proven]
 
 
 @pytest.fixture
@@ -141,7 +139,7 @@ def test_follow__nothing_collected_yet__is_due(
     record: Record, counter: Counter, books: Books, customer: AccountAPI, hot: LocalAccount
 ) -> None:
     (proven,) = counter.proven([counter.receipt(customer, hot, books.cluster_id, 5)])
-    way = payment_trace.follow(record, replace(proven, root=None, proof=()))
+    way = follow(record, replace(proven, root=None, proof=()))
     assert amount_in(way, Place.DUE) == 5
     assert way.steps == []
 
@@ -259,9 +257,9 @@ def test_follow__an_untrue_receipt__is_believed_nothing(record: Record, charged:
     (other,) = charged(1)
     forged: Receipt = replace(proven.receipt, charge_usd6=3 * USD)
     with pytest.raises(BadSignature):
-        payment_trace.follow(record, replace(proven, receipt=forged))
+        follow(record, replace(proven, receipt=forged))
     with pytest.raises(Incoherent):
-        payment_trace.follow(record, replace(proven, root=other.root))
+        follow(record, replace(proven, root=other.root))
 
 
 def test_follow__under_a_root_that_was_never_collected__not_found(
@@ -269,11 +267,11 @@ def test_follow__under_a_root_that_was_never_collected__not_found(
 ) -> None:
     (proven,) = counter.proven([counter.receipt(customer, hot, books.cluster_id, 5)])
     with pytest.raises(NotFound):
-        payment_trace.follow(record, proven)
+        follow(record, proven)
 
 
-def test_tables__of_a_way__name_every_amount_and_say_all_of_them(
-    record: Record, charged: Any, books: Books, tmp_path: Path
+def test_trace__saved_receipt__shows_every_amount_in_both_spellings(
+    terminal, charged: Any, books: Books, tmp_path: Path
 ) -> None:
     (proven, _) = charged(1 * USD, 2 * USD)
     books.distribute()
@@ -290,15 +288,13 @@ def test_tables__of_a_way__name_every_amount_and_say_all_of_them(
             }
         )
     )
-    way = payment_trace.follow(record, payment_trace.read(kept))
-    output = Console(width=200, record=True)
-
-    for table in payment_trace.tables(way):
-        output.print(table)
-
-    shown = output.export_text()
-    assert "split by the waterfall" in shown
-    assert "holders, still to stream" in shown
-    assert "$1.000000000000000" in shown
-    told = way.to_json()
-    assert sum(Fraction(part["amountUsd6"]) for part in told["parts"]) == USD
+    shown = terminal.ok(f"payment trace --file {kept}")
+    assert terminal.old(f"trace --file {kept}").stdout == shown
+    words = " ".join(shown.split())
+    assert "split by the" in words
+    assert "holders, still to stream" in words
+    assert "$1.000000000000000" in words
+    document = terminal.json(f"payment trace --file {kept}")
+    assert sum(Fraction(part["amountUsd6"]) for part in document["parts"]) == USD
+    assert json.loads(terminal.old(f"trace --file {kept} --json").stdout) == document
+    assert "--gateway, or --file" in terminal.refused("payment trace abc")

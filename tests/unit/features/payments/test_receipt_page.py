@@ -10,17 +10,15 @@ from typing import Any
 import httpx
 import pytest
 from ape import chain, networks
-from ape.api import AccountAPI
 
 from rackstream.chain.client import ChainClient
-from rackstream.cli.console import payment_trace
 from rackstream.clock import ManualClock
 from rackstream.deployment.record import Record
 from rackstream.domain.revenue.payment_trace import PaymentTrace, Place, ProvenReceipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import fine_dollars
-from rackstream.operations import models
 from rackstream.web.app import create_app
+from tests.support.receipts import follow
 from tests.support.revenue import Books
 from tests.support.scenario import USD
 
@@ -64,15 +62,16 @@ def shape_of(proven: ProvenReceipt) -> str:
 
 
 async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model(
-    browser: httpx.AsyncClient, record: Record, streaming: ProvenReceipt, issuer: AccountAPI
+    browser, record, terminal, streaming, issuer, tmp_path
 ) -> None:
-    system = record.system()
-    models.register(system, MODEL, str(issuer.address), 0, WEIGHTS, issuer)
+    record.system().models.register(MODEL, issuer, 0, WEIGHTS, sender=issuer)
     facts = {"licence": "<b>mit</b>", "trainingData": "Public text"}
-    signed = models.sign_statement(record, system, MODEL, facts, issuer)
-    trace: PaymentTrace = await asyncio.to_thread(payment_trace.follow, record, streaming)
+    (tmp_path / "facts.json").write_text(json.dumps(facts))
+    line = f"model sign-statement {MODEL} {tmp_path / 'facts.json'} --yes"
+    signed = json.loads(await asyncio.to_thread(terminal.ok, line, issuer))
+    trace: PaymentTrace = await asyncio.to_thread(follow, record, streaming)
 
-    form = {"receipt": shape_of(streaming), "statement": json.dumps(signed.to_json())}
+    form = {"receipt": shape_of(streaming), "statement": json.dumps(signed)}
     answer = await browser.post("/receipt", data=form)
 
     assert answer.status_code == 200, answer.text
@@ -86,7 +85,7 @@ async def test_receipt__income_streams__shows_each_holders_dollars_and_the_model
     assert "&lt;b&gt;mit&lt;/b&gt;" in answer.text
     assert to_hex(WEIGHTS) in answer.text
 
-    other = json.dumps({**signed.to_json(), "licence": "apache-2.0"})
+    other = json.dumps({**signed, "licence": "apache-2.0"})
     refused = await browser.post("/receipt", data={**form, "statement": other})
     assert refused.status_code == 422
     assert "This request could not be followed" in refused.text

@@ -1,4 +1,4 @@
-"""What `rackstream run trace` finds of payments of x402, on a chain: every way that one can go."""
+"""Traces of x402 payments on a chain, for every path that one can take."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from ape.api import AccountAPI
 from eth_account.signers.local import LocalAccount
 from rich.console import Console
 
-from rackstream.cli.console import payment_trace
 from rackstream.deployment.record import Record
 from rackstream.domain.revenue.payment_trace import Event, Place
 from rackstream.errors import Incoherent
+from rackstream.features.payments.tables import trace_tables
 from rackstream.types import ClusterId
 from tests.support import x402
 from tests.support.payments import FEE_NOTICE
-from tests.support.receipts import amount_in
+from tests.support.receipts import amount_in, follow
 from tests.support.revenue import Books
 from tests.support.scenario import USD
 from tests.support.x402_receipts import X402Receipts
@@ -30,7 +30,7 @@ def test_follow__settled__income_and_credit_are_the_payment(
     exact: X402Receipts, record: Record, customer: AccountAPI, attacker: AccountAPI
 ) -> None:
     bought = ((customer, 5 * USD, 2 * USD, 1), (attacker, USD, USD, 2), (customer, 9, 4, 3))
-    ways = [payment_trace.follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, one) for one in exact.settle(*bought)]
 
     assert [amount_in(way, Place.CREDIT) for way in ways] == [3 * USD, 0, 5]
     assert [amount_in(way, Place.UNDISTRIBUTED) for way in ways] == [2 * USD, USD, 4]
@@ -47,7 +47,7 @@ def test_follow__one_of_a_payers_payments_all_used__the_call_says_which(
     exact: X402Receipts, record: Record, customer: AccountAPI
 ) -> None:
     bought = ((customer, 50, 50, 1), (customer, 70, 30, 2))
-    ways = [payment_trace.follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, one) for one in exact.settle(*bought)]
     assert [amount_in(way, Place.CREDIT) for way in ways] == [0, 40]
 
 
@@ -55,7 +55,7 @@ def test_follow__nothing_used__is_all_credit(
     exact: X402Receipts, record: Record, customer: AccountAPI
 ) -> None:
     (proven,) = exact.settle((customer, 50, 0, 1))
-    way = payment_trace.follow(record, proven)
+    way = follow(record, proven)
     assert [(part.place, part.amount, part.who) for part in way.parts] == [
         (Place.CREDIT, Fraction(50), customer.address)
     ]
@@ -68,7 +68,7 @@ def test_follow__a_platform_fee__takes_its_part_of_what_was_used(
     chain.pending_timestamp = int(chain.pending_timestamp) + FEE_NOTICE
     bought = ((customer, 100, 33, 1), (customer, 1_000_000, 1_000_000, 2))
 
-    ways = [payment_trace.follow(record, one) for one in exact.settle(*bought)]
+    ways = [follow(record, one) for one in exact.settle(*bought)]
 
     fee = 1_000_033 * 250 // 10_000
     assert amount_in(ways[0], Place.PLATFORM) == Fraction(33 * fee, 1_000_033)
@@ -81,12 +81,12 @@ def test_follow__settled_ahead__waits_and_then_is_what_was_used(
     bought = (customer, 5 * USD, 2 * USD, 1)
     receipt = exact.receipt(*bought)
     batch = exact.ahead(bought)
-    waiting = payment_trace.follow(record, exact.unproven(receipt))
+    waiting = follow(record, exact.unproven(receipt))
     (proven,) = exact.proven([receipt])
     assert proven.root is not None
     exact.till.allocate(batch.entries, {0: 3 * USD}, proven.root)
 
-    way = payment_trace.follow(record, proven)
+    way = follow(record, proven)
 
     assert [(part.place, part.amount) for part in waiting.parts] == [
         (Place.PENDING, Fraction(5 * USD))
@@ -98,7 +98,7 @@ def test_follow__settled_ahead__waits_and_then_is_what_was_used(
         Event.SETTLED_AHEAD, Event.ALLOCATED, Event.CREDITED, Event.RECEIVED,
     ]  # fmt: skip
     # Who kept the receipt from before is told the same.
-    assert payment_trace.follow(record, exact.unproven(receipt)).parts == way.parts
+    assert follow(record, exact.unproven(receipt)).parts == way.parts
 
 
 def test_follow__passed_on_after_a_day__is_income_of_all_of_it(
@@ -109,7 +109,7 @@ def test_follow__passed_on_after_a_day__is_income_of_all_of_it(
     chain.pending_timestamp = int(chain.pending_timestamp) + DAY
     exact.till.pass_on(batch.entries, attacker)
 
-    way = payment_trace.follow(record, exact.unproven(exact.receipt(*bought)))
+    way = follow(record, exact.unproven(exact.receipt(*bought)))
 
     assert [step.event for step in way.steps] == [
         Event.SETTLED_AHEAD, Event.PASSED_ON, Event.RECEIVED,
@@ -129,9 +129,9 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
 ) -> None:
     system, receipt = record.system(), exact.receipt(customer, 5 * USD, 2 * USD, 1)
     proven = exact.unproven(receipt)
-    unpaid = payment_trace.follow(record, proven)
+    unpaid = follow(record, proven)
     exact.front(customer, 5 * USD, 1, attacker)
-    fronted = payment_trace.follow(record, proven)
+    fronted = follow(record, proven)
     # The settler moves what it brought alone: the payment stays.
     exact.settle((customer, 7, 7, 2))
     system.stablecoin.mint(keeper, 3 * USD, sender=deployer)
@@ -141,7 +141,7 @@ def test_follow__brought_by_somebody_else__waits_for_the_sweep_and_shows_the_ref
     exact.front(customer, USD, 3, attacker)
     system.settler.sweep(exact.till.cluster, keeper, sender=attacker)
 
-    way = payment_trace.follow(record, proven)
+    way = follow(record, proven)
 
     assert [(part.place, part.amount) for part in unpaid.parts] == [(Place.DUE, Fraction(5 * USD))]
     assert unpaid.transfer is None
@@ -165,7 +165,7 @@ def test_follow__told_under_a_root_that_is_not_the_batchs__refused(
     exact.settle((customer, 50, 20, 1))
     (other,) = exact.proven([exact.receipt(customer, 50, 30, 1)])
     with pytest.raises(Incoherent, match="the usage is under root"):
-        payment_trace.follow(record, other)
+        follow(record, other)
 
 
 def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
@@ -175,7 +175,7 @@ def test_follow__another_clusters_payment_of_the_same_nonce__is_not_this_ones(
     exact.settle((customer, 50, 20, 1))
     receipt = exact.receipt(customer, 50, 20, 1)
     other = replace(receipt, cluster_id=ClusterId(int(receipt.cluster_id) + 1))
-    assert amount_in(payment_trace.follow(record, exact.unproven(other)), Place.DUE) == 50
+    assert amount_in(follow(record, exact.unproven(other)), Place.DUE) == 50
 
 
 def test_follow__distributed_to_the_last_holder__adds_up_exactly(
@@ -187,7 +187,7 @@ def test_follow__distributed_to_the_last_holder__adds_up_exactly(
     chain.pending_timestamp = int(chain.pending_timestamp) + 5 * HOUR
     chain.mine()
 
-    ways = [payment_trace.follow(record, one) for one in proven]
+    ways = [follow(record, one) for one in proven]
 
     for way, paid in zip(ways, (9_000_007, 1_000), strict=True):
         assert sum((part.amount for part in way.parts), Fraction(0)) == paid
@@ -203,7 +203,7 @@ def test_tables__of_a_payment_by_itself__say_its_credit_and_sum(
 ) -> None:
     (proven,) = exact.settle((customer, 5 * USD, 2 * USD, 1))
     output = Console(width=200, record=True)
-    for table in payment_trace.tables(payment_trace.follow(record, proven)):
+    for table in trace_tables(follow(record, proven)):
         output.print(table)
     shown = output.export_text()
     assert "credit for the unused part" in shown

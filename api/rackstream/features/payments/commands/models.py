@@ -1,0 +1,231 @@
+"""`rackstream model`."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.payments.commands.payments import total
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    InputFile,
+    Reference,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
+
+_OWNER: Final = "the model's owner"
+_FLEET: Final = click.Path(dir_okay=False, path_type=Path)
+
+model = Noun("model", "Register models, collect their royalties, and sign prices.")
+
+owner_option = click.option("--owner", type=Wallet(), help="The model's owner. Default: you.")
+royalty_option = click.option(
+    "--royalty",
+    type=click.IntRange(0, 1_000),
+    metavar="BPS",
+    help="In 1/10,000 of customers' payments: 300 is 3 %.",
+)
+pay_to_option = click.option(
+    "--pay-to", type=Wallet(), help="The account that receives royalties. At first: the owner."
+)
+weights_option = click.option(
+    "--weights", type=Reference(), default=bytes(32), help="Hash of the model's weights."
+)
+fleet_option = click.option(
+    "--fleet", type=_FLEET, help="A gateway's fleet file, for the statement. Default: print it."
+)
+
+
+@model.reads("view", has_account=True)
+@click.argument("name")
+@owner_option
+async def view(run: Run, name: str, owner: Address | None) -> None:
+    """Show a registered model, its royalty and its earnings."""
+    from rackstream.features.payments import messages, reader
+
+    found = await reader.read_model(run.platform, owner or run.address, name)
+    royalties = await reader.read_royalties(run.platform, found)
+    run.show({"model": found, "royalties": royalties}, *messages.describe_model(found, royalties))
+
+
+@model.sends("register", signer=_OWNER)
+@click.argument("name")
+@royalty_option
+@pay_to_option
+@weights_option
+async def register(
+    run: Run, name: str, royalty: int | None, pay_to: Address | None, weights: bytes
+) -> None:
+    """Register a model under the name that customers use.
+
+    It earns its royalty only under quotes that name you with --model-owner.
+    """
+    from rackstream.domain.payments.work import model_id_of
+    from rackstream.features.payments.plans import register_model
+
+    await run.send(
+        await register_model(run.platform, run.address, name, royalty or 0, pay_to, weights)
+    )
+    run.say(
+        f"model {name} registered; operators name it with --model-owner {run.address}",
+        modelId=model_id_of(run.address, name),
+    )
+
+
+@model.sends("set-royalty", signer=_OWNER)
+@click.argument("name")
+@royalty_option
+@pay_to_option
+async def set_royalty(run: Run, name: str, royalty: int | None, pay_to: Address | None) -> None:
+    """Change a model's royalty or its payee.
+
+    A lower royalty takes effect at once, a higher one after seven days.
+    """
+    from rackstream.features.payments import messages, plans, reader
+
+    if royalty is None and pay_to is None:
+        raise click.UsageError("give --royalty, --pay-to or both")
+    await run.send(await plans.set_royalty(run.platform, run.address, name, royalty, pay_to))
+    changed = await reader.read_model(run.platform, run.address, name)
+    run.say(f"{messages.describe_royalty(changed)}; paid to {changed.pay_to}", model=changed)
+
+
+@model.sends("sign-statement", signer=_OWNER)
+@click.argument("name")
+@click.argument("statement", metavar="FILE", type=InputFile())
+@fleet_option
+async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | None) -> None:
+    """Sign a statement about a model's licence, training data and evaluations. FILE is JSON."""
+    from rackstream.config_files import read_json
+    from rackstream.domain.payments.model_statement import SignedModelStatement
+    from rackstream.features.payments import fleet_file, plans, reader
+    from rackstream.formatting import utc
+
+    content = read_json(statement)
+    draft = await plans.draft_statement(run.platform, run.address, name, content)
+    domain = reader.statement_domain(run.platform)
+    term = f"As the owner of {name!r}, you state: {json.dumps(content, ensure_ascii=False)}"
+    signed = SignedModelStatement(draft, run.sign(draft.message(domain).typed_data(), term))
+    signed.verify(domain, run.address, draft.weights_hash)
+    run.show(signed.to_json())
+    if fleet is not None:
+        fleet_file.put_statement(fleet, signed)
+        run.say(f"statement of {utc(draft.stated_at)} written to {fleet}")
+    elif not run.mode.is_json:
+        # `say` may change text, which would break the signature.
+        click.echo(json.dumps(signed.to_json(), indent=2, ensure_ascii=False))
+
+
+@model.sends("payout", signer="anybody")
+@click.argument("name")
+@owner_option
+async def payout(run: Run, name: str, owner: Address | None) -> None:
+    """Pay a model's payee all royalties that it is owed."""
+    from rackstream.features.payments import plans, reader
+    from rackstream.formatting import price
+
+    payee = (await reader.read_model(run.platform, owner or run.address, name)).pay_to
+    sent = await run.send(await plans.pay_royalties(run.platform, run.address, payee))
+    paid = total(run, sent, "RoyaltyPaid")
+    run.say(f"{price(paid)} paid to {payee}", amountUsd6=paid, payTo=payee)
+
+
+@model.sends("quote", signer="the cluster's operator")
+@cluster_argument
+@click.option("--model", "name", required=True, help="The model's name for customers.")
+@click.option(
+    "--input", "input_", type=SixDecimals(), required=True, help="Dollars per million input tokens."
+)
+@click.option(
+    "--output", type=SixDecimals(), required=True, help="Dollars per million output tokens."
+)
+@click.option(
+    "--input-ceiling", type=SixDecimals(), help="The same at full load. Default: --input."
+)
+@click.option(
+    "--output-ceiling", type=SixDecimals(), help="The same at full load. Default: --output."
+)
+@click.option(
+    "--model-owner", type=Wallet(), help="Owner of the registered model, who gets its royalty."
+)
+@click.option("--until", type=UtcTime(), required=True, help="Expiry of the quote, in UTC.")
+@click.option("--upstream", help="URL of an inference server with the model, to add to the file.")
+@click.option("--upstream-model", help="The server's own name for the model. Default: --model.")
+@click.option(
+    "--slots",
+    type=click.IntRange(1, 100_000),
+    default=64,
+    show_default=True,
+    help="Requests that the server processes at once.",
+)
+@click.option(
+    "--tokenizer",
+    help="Tokenizer to verify the server's token counts. Only rackstream-ngram is known.",
+)
+@click.option(
+    "--uuids",
+    help="The server's GPUs, separated by commas or white space. It gets no requests while one of"
+    " them is leased.",
+)
+@click.option(
+    "--fleet",
+    type=_FLEET,
+    required=True,
+    help="The gateway's fleet file. Created if it is missing.",
+)
+async def quote(
+    run: Run,
+    cluster_id: int,
+    name: str,
+    input_: int,
+    output: int,
+    input_ceiling: int | None,
+    output_ceiling: int | None,
+    model_owner: Address | None,
+    until: int,
+    upstream: str | None,
+    upstream_model: str | None,
+    slots: int,
+    tokenizer: str | None,
+    uuids: str | None,
+    fleet: Path,
+) -> None:
+    """Sign a cluster's prices for a model and write them to a gateway's fleet file.
+
+    They replace the cluster's earlier prices for this model. With the load, a price rises from its
+    base (--input, --output) to its ceiling.
+    """
+    from rackstream.domain.payments.prices import Price, Quote, SignedQuote
+    from rackstream.features.payments import fleet_file, messages, plans
+    from rackstream.types import ClusterId
+
+    gpus = tuple((uuids or "").replace(",", " ").split())
+    if gpus and upstream is None:
+        raise click.UsageError("--uuids needs --upstream")
+    ceiling = Price(
+        input_ if input_ceiling is None else input_ceiling,
+        output if output_ceiling is None else output_ceiling,
+    )
+    floor, now = Price(input_, output), await run.platform.now()
+    prices = Quote(ClusterId(cluster_id), name, floor, ceiling, now, until, model_owner)
+    message = await plans.quote_message(run.platform, run.address, prices)
+    text = messages.describe_quote(prices)
+    signed = SignedQuote(prices, run.address, run.sign(message.typed_data(), f"Sell on {text}."))
+    signed.require_signed(message.domain)
+    server = None
+    if upstream is not None:
+        names = {name: upstream_model or name}
+        server = fleet_file.Server(cluster_id, upstream, slots, names, tokenizer, gpus)
+    fleet_file.put_quote(fleet, signed, server)
+    run.show(signed.to_json())
+    run.say(text)

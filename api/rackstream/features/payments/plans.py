@@ -1,0 +1,220 @@
+"""Plans for balances, session keys, models and stuck payments, and the messages that operators and
+model owners sign."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from rackstream.audit.stuck_payments import StuckPayment
+from rackstream.chain.contracts import InferencePayments
+from rackstream.chain.plan import Plan, Step
+from rackstream.chain.platform import Platform
+from rackstream.config_files import check_keys
+from rackstream.domain.payments.model_statement import ModelStatement
+from rackstream.domain.payments.prices import Quote, gateway_domain
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.errors import Conflict, Malformed
+from rackstream.features.payments.messages import royalty
+from rackstream.features.payments.reader import Sweep, read_model, read_sessions
+from rackstream.formatting import duration, price, utc
+from rackstream.types import ZERO_DIGEST, Address
+
+_STATED: Final = {"files", "revision", "licence", "trainingData", "evaluations"}
+"""The fields of a statement that the owner writes."""
+
+
+async def deposit(
+    platform: Platform, sender: Address, usd6: int, payer: Address | None = None
+) -> Plan:
+    """Add the sender's stablecoin to the balance of `payer`; by default to its own."""
+    payments, payer = platform.get(InferencePayments), payer or sender
+    whose = "your balance" if payer == sender else f"the balance of {payer}"
+    gift = f"The money then belongs to {payer}. You cannot take it back."
+    return Plan.of(
+        await platform.approval(sender, payments, usd6),
+        payments.step("depositFor", payer, usd6, text=f"Deposit {price(usd6)} to {whose}."),
+        terms=[await _withdrawal_rule(payments) if payer == sender else gift],
+    )
+
+
+async def request_withdrawal(platform: Platform, sender: Address, usd6: int) -> Plan:
+    """Request a withdrawal in place of any earlier request; 0 cancels it."""
+    payments = platform.get(InferencePayments)
+    if not usd6:
+        return Plan.of(payments.step("requestWithdrawal", 0, text="Cancel your withdrawal."))
+    terms = [await _withdrawal_rule(payments), "Until then, gateways can collect from this money."]
+    if requested := (await payments.account(sender)).requested_usd6:
+        terms.append(f"This replaces your request for {price(requested)}; the wait starts again.")
+    text = f"Request a withdrawal of {price(usd6)}."
+    return Plan.of(payments.step("requestWithdrawal", usd6, text=text), terms=terms)
+
+
+async def withdraw(platform: Platform, sender: Address) -> Plan:
+    payments = platform.get(InferencePayments)
+    requested = (await payments.account(sender)).requested_usd6
+    return Plan.of(payments.step("withdraw", text=f"Withdraw {price(requested)} to your account."))
+
+
+async def _withdrawal_rule(payments: InferencePayments) -> str:
+    delay = duration(await payments.read("WITHDRAWAL_DELAY_SECONDS"))
+    window = duration(await payments.read("WITHDRAWAL_WINDOW_SECONDS"))
+    return f"A withdrawal must be requested {delay} ahead, and is then possible for {window}."
+
+
+async def release_locks(platform: Platform, sender: Address, payer: Address | None = None) -> Plan:
+    """Return the rest of a payer's expired locks to its balance. Anybody can send this."""
+    payments, payer, now = platform.get(InferencePayments), payer or sender, await platform.now()
+    steps = [
+        payments.step(
+            "release",
+            payer,
+            session.key,
+            session.gateway,
+            text=f"Release {price(session.locked_usd6)} locked by gateway {session.gateway}.",
+        )
+        for session in await read_sessions(platform, payer)
+        if session.locked_usd6 and session.locked_until <= now
+    ]
+    return Plan(steps) if steps else Plan(note="no lock has expired")
+
+
+async def authorise(
+    platform: Platform, sender: Address, key: Address, gateway: Address, limit_usd6: int, until: int
+) -> Plan:
+    """Let a session key spend the sender's balance at one gateway, in place of earlier terms."""
+    payments = platform.get(InferencePayments)
+    terms = [f"Anybody with this key can spend up to {price(limit_usd6)} until {utc(until)}."]
+    if spent := (await payments.channel(sender, key, gateway)).collected_usd6:
+        terms.append(f"The limit includes the {price(spent)} that the key has already spent.")
+    text = f"Authorise the session key {key} at gateway {gateway}."
+    return Plan.of(
+        payments.step("authorise", key, gateway, limit_usd6, until, text=text), terms=terms
+    )
+
+
+async def revoke(platform: Platform, sender: Address, key: Address, gateway: Address) -> Plan:
+    """Revoke a session key. An unknown key is not refused: revoking it voids the signed
+    authorisations that nobody has submitted yet."""
+    payments = platform.get(InferencePayments)
+    channel = await payments.channel(sender, key, gateway)
+    terms = []
+    if not channel.expires_at:
+        terms.append(
+            "This key is not authorised at this gateway. `rackstream payment balance --for"
+            f" {sender}` lists your keys."
+        )
+    if channel.locked_usd6:
+        terms.append(
+            f"The gateway can still collect the {price(channel.locked_usd6)} that are locked until"
+            f" {utc(channel.locked_until)}."
+        )
+    text = f"Revoke the session key {key} at gateway {gateway}."
+    return Plan.of(payments.step("revoke", key, gateway, text=text), terms=terms)
+
+
+async def register_model(
+    platform: Platform,
+    sender: Address,
+    name: str,
+    royalty_bps: int = 0,
+    pay_to: Address | None = None,
+    weights: bytes = ZERO_DIGEST,
+) -> Plan:
+    """Register a model of the sender, who also receives its royalties by default."""
+    pay_to = pay_to or sender
+    text = f"Register the model {name!r}, with a royalty of {royalty(royalty_bps)} for {pay_to}."
+    registry = platform.contract("ModelRegistry")
+    return Plan.of(
+        registry.step("register", name, pay_to, royalty_bps, weights, text=text),
+        terms=["A model’s owner, name and hash of the weights can never change."],
+    )
+
+
+async def set_royalty(
+    platform: Platform,
+    sender: Address,
+    name: str,
+    royalty_bps: int | None = None,
+    pay_to: Address | None = None,
+) -> Plan:
+    """Change the royalty of the sender's model, its payee, or both. Raises NotFound."""
+    model, registry = await read_model(platform, sender, name), platform.contract("ModelRegistry")
+    steps, terms = [], []
+    # Sent again, an announced increase would start its notice again.
+    if royalty_bps is not None and royalty_bps != model.next_royalty_bps:
+        text = f"Change the royalty from {royalty(model.royalty_bps)} to {royalty(royalty_bps)}."
+        steps.append(registry.step("setRoyalty", model.model_id, royalty_bps, text=text))
+        if royalty_bps > model.royalty_bps:
+            notice = duration(await registry.read("ROYALTY_NOTICE_SECONDS"))
+            terms.append(f"The higher royalty takes effect after {notice}.")
+    if pay_to is not None and pay_to != model.pay_to:
+        text = f"Credit future royalties to {pay_to}."
+        steps.append(registry.step("setPayTo", model.model_id, pay_to, text=text))
+        terms.append(f"Royalties earned so far stay owed to {model.pay_to}.")
+    return Plan(steps, terms)
+
+
+async def pay_royalties(platform: Platform, sender: Address, pay_to: Address) -> Plan:
+    """Pay an account the royalties of all its models. Anybody can send this."""
+    payments = platform.get(InferencePayments)
+    owed = await payments.royalty_owed_usd6(pay_to)
+    step = payments.step("payRoyalty", pay_to, text=f"Pay {price(owed)} of royalties to {pay_to}.")
+    return Plan.of(step if owed else None)
+
+
+def forwarding(platform: Platform, payment: StuckPayment) -> Step:
+    """The step that forwards a stuck payment. Anybody can send it."""
+    text = f"Forward {price(payment.amount_usd6)} ({payment.place})."
+    return platform.contract(payment.contract).step(payment.function, *payment.arguments, text=text)
+
+
+def sweep(platform: Platform, found: Iterable[Sweep]) -> Plan:
+    """Forward the payments without an obstacle. One failure does not stop the others."""
+    steps = [forwarding(platform, stuck.payment) for stuck in found if stuck.obstacle is None]
+    return Plan(steps, is_independent=True)
+
+
+async def quote_message(platform: Platform, operator: Address, quote: Quote) -> TypedMessage:
+    """The message with which an operator signs its prices.
+
+    Raises UnknownCluster, Conflict for another account than the operator, or NotFound if the owner
+    that the quote names has not registered the model.
+    """
+    await platform.cluster(quote.cluster_id)
+    if not await platform.authority.is_operator(operator, quote.cluster_id):
+        raise Conflict(
+            f"{operator} is not the operator of cluster {quote.cluster_id}. Sign with the"
+            " operator's account (--account), or appoint this one: `rackstream cluster appoint"
+            f" {quote.cluster_id} --power operator --who {operator}`",
+            value=operator,
+        )
+    if quote.model_owner is not None:
+        await read_model(platform, quote.model_owner, quote.model)
+    payments = platform.deployment.address_of("InferencePayments")
+    return quote.message(gateway_domain(platform.chain_id, payments))
+
+
+async def draft_statement(
+    platform: Platform, owner: Address, name: str, content: object
+) -> ModelStatement:
+    """An owner's statement about its model, from the JSON that it wrote.
+
+    Name, owner, time and the registered hash of the weights are filled in. Without `files`, that
+    hash stands for the one file with weights. Raises InvalidInput or NotFound.
+    """
+    if not isinstance(content, Mapping):
+        raise Malformed("statement", content, "an object")
+    check_keys(content, _STATED, "the statement")
+    weights = (await read_model(platform, owner, name)).weights_hash
+    return ModelStatement.from_json(
+        {
+            "files": [] if weights == ZERO_DIGEST else [to_hex(weights)],
+            **content,
+            "name": name,
+            "owner": owner,
+            "weightsHash": to_hex(weights),
+            "statedAt": await platform.now(),
+        }
+    )

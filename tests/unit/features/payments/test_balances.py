@@ -1,0 +1,126 @@
+"""`rackstream payment`: balances, withdrawals, session keys and locks."""
+
+from __future__ import annotations
+
+import pytest
+from ape import chain
+from ape.api import AccountAPI
+from eth_account.signers.local import LocalAccount
+
+from rackstream.deployment.record import Record
+from rackstream.deployment.system import System
+from rackstream.features.payments import plans
+from rackstream.formatting import utc
+from tests.support.payments import DAY, CollectingGateway, key_of
+from tests.support.scenario import USD
+
+
+@pytest.fixture(scope="module")
+def system(record: Record) -> System:
+    """What is on record."""
+    return record.system()
+
+
+@pytest.fixture
+def till(
+    system: System, deployer: AccountAPI, customer: AccountAPI, keeper: AccountAPI
+) -> CollectingGateway:
+    """The customer has ten dollars and has deposited none."""
+    system.stablecoin.mint(customer, 10 * USD, sender=deployer)
+    return CollectingGateway(system.payments, keeper, ())
+
+
+@pytest.fixture
+def key() -> LocalAccount:
+    return key_of("hot")
+
+
+def test_deposit__not_approved__is_approved_and_deposited(till, terminal, customer, holder):
+    assert terminal.ok("payment deposit 4 --yes", customer) == "$4.00 deposited\n"
+    gift = terminal.json(f"payment deposit 1 --for {holder}", customer)
+    assert gift["amountUsd6"] == str(USD)
+    assert "You cannot take it back" in gift["terms"][0]
+    assert (till.balance(customer), till.balance(holder)) == (4 * USD, USD)
+    assert "has $5.00, and this needs $6.00" in terminal.refused("payment deposit 6", customer)
+
+
+def test_withdraw__requested_a_day_before__is_paid(till, record, terminal, customer):
+    record.send(customer, plans.deposit, 4 * USD)
+    assert "has requested no withdrawal" in terminal.refused("payment withdraw", customer)
+    assert "balance of $4.00" in terminal.refused("payment request-withdrawal 5", customer)
+    due_at = terminal.json("payment request-withdrawal 3", customer)["withdrawableAt"]
+    assert due_at == chain.blocks.head.timestamp + DAY
+    assert f"possible from {utc(due_at)}" in terminal.refused("payment withdraw", customer)
+    chain.mine(timestamp=due_at)
+    assert terminal.json("payment withdraw", customer)["amountUsd6"] == str(3 * USD)
+    assert terminal.json("payment request-withdrawal 0", customer)["withdrawableAt"] == 0
+
+
+def test_release_lock__one_of_two_expired__frees_that_one(
+    till, record, terminal, customer, keeper, relayer
+):
+    record.send(customer, plans.deposit, 8 * USD)
+    now = int(chain.pending_timestamp)
+    till.lock(customer, customer, 3 * USD, now + DAY - 60)
+    till.at(relayer).lock(customer, customer, 2 * USD, now + 3_600)
+    line = f"payment release-lock --for {customer} --yes"
+    assert terminal.ok(line, keeper) == "no lock has expired\n"
+    chain.mine(timestamp=now + 3_600)
+    assert terminal.ok(line, keeper) == "$2.00 returned to the balance\n"
+    assert till.balance(customer) == 5 * USD
+    assert terminal.ok(line, keeper) == "no lock has expired\n"
+
+
+def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
+    till, record, terminal, customer, key
+):
+    assert terminal.ok("payment balance", customer) == f"{customer}: balance $0.00\n"
+    record.send(customer, plans.deposit, 8 * USD)
+    gateway = till.gateway.address
+    channel = f"{key.address} --gateway {gateway}"
+    terminal.ok(f"payment session {channel} --limit 2 --until 2099-01-01", customer)
+    till.lock(customer, customer, 3 * USD, int(chain.pending_timestamp) + DAY - 60)
+    record.send(customer, plans.request_withdrawal, USD)
+
+    balance, own, hot = terminal.ok(f"payment balance --for {customer}").splitlines()
+    assert balance.startswith(f"{customer}: balance $5.00; $1.00 can be withdrawn from 2")
+    assert own.startswith(
+        f"  the payer's own key at gateway {gateway}: spent $0.00, $3.00 locked until 2"
+    )
+    assert hot.startswith(
+        f"  session key {key.address} at gateway {gateway}: spent $0.00 of $2.00, expires 2099"
+    )
+    document = terminal.json("payment balance", customer)
+    assert document["withdrawableUntil"] == document["withdrawableAt"] + DAY
+    assert [found["lockedUsd6"] for found in document["sessions"]] == [str(3 * USD), "0"]
+
+    assert terminal.json(f"payment revoke-key {channel}", customer)["terms"] == []
+    assert terminal.ok("payment balance", customer).endswith(", revoked\n")
+
+
+def test_revoke_key__unknown_key__warns_before_signing(terminal, customer, keeper, key):
+    result = terminal.run(
+        f"payment revoke-key {key.address} --gateway {keeper}", customer, answer="n"
+    )
+    assert "This key is not authorised at this gateway" in result.stderr
+    assert result.exit_code == 1
+
+
+def test_old_payments__each_action__is_followed_by_the_balance(till, terminal, customer, key):
+    def old(options):
+        result = terminal.old(f"payments {options}", customer, answer="n")
+        assert result.exit_code == 0, result.stderr
+        return result.stdout
+
+    channel = f"{key.address} --gateway {till.gateway}"
+    assert old("--deposit 5") == f"$5.00 deposited\n{customer}: balance $5.00\n"
+    assert old("--request 0").startswith("request cancelled\n0x")
+    assert old("--request 2").startswith("withdrawal requested; possible from 2")
+    chain.mine(timestamp=chain.blocks.head.timestamp + DAY)
+    assert old("--withdraw") == f"$2.00 withdrawn\n{old('')}"
+    assert old("--release").startswith("no lock has expired\n0x")
+    authorised = old(f"--authorise {channel} --limit 2 --until 2099-01-01")
+    assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
+    assert old(f"--revoke {channel}").endswith(", revoked\n")
+    for wrong in ("--deposit 1 --withdraw", f"--revoke {key.address}", f"--authorise {channel}"):
+        assert terminal.old(f"payments {wrong}", customer).exit_code == 2

@@ -1,0 +1,86 @@
+"""`rackstream model`: registration, royalties and statements."""
+
+import json
+from dataclasses import replace
+
+from rackstream.domain.payments.model_statement import SignedModelStatement, model_domain
+from rackstream.features.payments import plans
+from rackstream.features.payments.reader import find_model
+from tests.support.scenario import USD
+
+WEIGHTS = b"\x0e" * 32
+
+
+def test_view__registered_sold_raised_and_paid_out__shows_each(
+    record, terminal, counter, issuer, holder, customer, hot
+):
+    view, payout = f"model view llama --owner {issuer}", f"model payout llama --owner {issuer}"
+    assert f"{issuer} has not registered the model 'llama'" in terminal.refused(view)
+    register = f"model register llama --royalty 250 --pay-to {holder}"
+    model_id = terminal.json(register, issuer)["modelId"]
+    assert "already registered" in terminal.refused(register, issuer)
+    assert terminal.ok(view).splitlines() == [
+        f"model llama of {issuer}, id {model_id}",
+        "royalty: 2.50 %",
+        f"earned in total: $0.00; owed to {holder}: $0.00",
+    ]
+    assert record.read(lambda platform: find_model(platform, holder.address, "llama")) is None
+    assert terminal.json(payout, customer)["amountUsd6"] == "0"
+
+    till = replace(counter.till, models=(bytes.fromhex(model_id[2:]),))
+    till.collect(till.voucher(customer, hot, till.collected(customer, hot) + 2 * USD))
+    terminal.ok("model set-royalty llama --royalty 1000", issuer)
+    _, royalty, earned = terminal.ok(view).splitlines()
+    assert royalty.startswith("royalty: 2.50 %, 10.00 % from 20")
+    assert earned == f"earned in total: $0.05; owed to {holder}: $0.05"
+
+    assert terminal.json(payout, customer)["amountUsd6"] == str(USD // 20)
+    assert terminal.json(view)["royalties"] == {"earnedUsd6": str(USD // 20), "owedUsd6": "0"}
+
+
+def test_set_royalty__repeated__does_not_restart_the_notice(record, issuer):
+    record.send(issuer, plans.register_model, "raised", 100)
+    assert record.send(issuer, plans.set_royalty, "raised", 300)
+    assert not record.send(issuer, plans.set_royalty, "raised", 300)
+    assert record.send(issuer, plans.set_royalty, "raised", 100)
+
+
+def test_sign_statement__to_a_fleet_file__is_the_owners_and_replaces_the_last(
+    record, terminal, issuer, holder, tmp_path
+):
+    record.send(issuer, plans.register_model, "stated", weights=WEIGHTS)
+    fleet, facts = tmp_path / "fleet.json", tmp_path / "facts.json"
+
+    def signing(**content):
+        facts.write_text(json.dumps(content))
+        return f"model sign-statement stated {facts} --fleet {fleet}"
+
+    terminal.ok(f"{signing(licence='mit')} --dry-run", issuer)
+    assert not fleet.exists()
+    for licence in ("mit", "apache-2.0"):
+        terminal.ok(signing(licence=licence), issuer)
+
+    (stored,) = json.loads(fleet.read_text())["statements"]
+    read = SignedModelStatement.from_json(stored)
+    domain = model_domain(record.chain_id, record.deployment.address_of("ModelRegistry"))
+    read.verify(domain, issuer.address, WEIGHTS)
+    assert (read.statement.licence, read.statement.files) == ("apache-2.0", (WEIGHTS,))
+
+    assert "licence is" in terminal.refused(signing(), issuer)
+    assert "'license'" in terminal.refused(signing(license="mit"), issuer)
+    assert "has not registered" in terminal.refused(signing(licence="mit"), holder)
+
+
+def test_old_models__several_actions_at_once__prints_the_model(terminal, issuer, holder, tmp_path):
+    def old(options):
+        result = terminal.old(f"models --name old {options}", issuer, answer="n")
+        assert result.exit_code == 0, result.stderr
+        return result.stdout
+
+    assert old("--register --royalty 250").startswith(f"model old of {issuer}, id 0x")
+    paid, _, royalty, _ = old(f"--royalty 300 --pay-to {holder} --payout").splitlines()
+    assert paid == f"$0.00 paid to {holder}"
+    assert royalty.startswith("royalty: 2.50 %, 3.00 % from 20")
+    (tmp_path / "facts.json").write_text('{"licence": "mit"}')
+    printed = json.loads(old(f"--statement {tmp_path / 'facts.json'}"))
+    assert SignedModelStatement.from_json(printed).statement.licence == "mit"

@@ -1,0 +1,90 @@
+"""`rackstream model quote` and the fleet file."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from rackstream.domain.payments.prices import Price, gateway_domain
+from rackstream.domain.signing.codec import gpu_id_of
+from rackstream.errors import Malformed
+from rackstream.features.payments import plans
+from rackstream.features.payments.fleet_file import Server, put_quote
+from rackstream.gateway.inference.fleet import load_fleet
+from tests.unit.gateway.test_fleet import served_model, written
+
+SERVER = Server(1, "http://127.0.0.1:9", 8, {"tiny": "tiny-1b"}, None)
+
+
+@pytest.fixture
+def fleet(tmp_path):
+    return tmp_path / "gateway" / "fleet.json"
+
+
+@pytest.fixture
+def terms(books, fleet):
+    """The cluster's id and the options that every quote needs."""
+    return f"{books.cluster_id} --model tiny --output 0.4 --until 2099-01-01 --fleet {fleet}"
+
+
+def test_quote__not_the_operator__refused(terminal, terms, holder):
+    refusal = terminal.refused(f"model quote {terms} --input 0.2", holder)
+    assert "is not the operator of cluster 1" in refusal
+
+
+def test_quote__with_a_model_owner__needs_its_registration(
+    record, terminal, terms, holder, operator
+):
+    line = f"model quote {terms} --input 0.2 --model-owner {holder}"
+    assert f"{holder} has not registered the model 'tiny'" in terminal.refused(line, operator)
+    record.send(holder, plans.register_model, "tiny", 500)
+    assert terminal.ok(line, operator).endswith(f"; royalty to {holder}\n")
+
+
+def test_quote__dry_run__shows_the_prices_and_writes_nothing(terminal, terms, fleet, operator):
+    result = terminal.run(f"model quote {terms} --input 0.2 --dry-run", operator)
+    assert "input $0.20, output $0.40" in result.stderr
+    assert not fleet.exists()
+
+
+def test_quote__again_and_another_server__gateway_reads_the_newest(
+    record, terminal, terms, fleet, operator
+):
+    terms += " --upstream-model tiny-1b --upstream"
+    terminal.ok(f"model quote {terms} {SERVER.url} --input 0.1 --uuids GPU-a", operator)
+    terminal.ok(f"model quote {terms} {SERVER.url} --input 0.2", operator)
+    old = terminal.old(f"quote --cluster {terms} http://127.0.0.1:10 --input 0.2", operator)
+
+    domain = gateway_domain(record.chain_id, record.deployment.address_of("InferencePayments"))
+    served_models = load_fleet(fleet, domain).models["tiny"]
+
+    assert [served.upstream.url for served in served_models] == [SERVER.url, "http://127.0.0.1:10"]
+    assert [served.upstream.gpu_ids for served in served_models] == [{gpu_id_of("GPU-a")}, set()]
+    assert {served.quote.floor for served in served_models} == {Price(200_000, 400_000)}
+    assert {served.upstream_model for served in served_models} == {"tiny-1b"}
+    assert old.stdout.startswith(
+        "cluster 1, tiny, for a million tokens: input $0.20, output $0.40; "
+    )
+
+
+def test_put_quote__server_with_an_api_key__keeps_it(tmp_path: Path) -> None:
+    signed = served_model("a").signed
+    fleet = written(tmp_path, signed, url=SERVER.url, apiKeyFile="key")
+
+    put_quote(fleet, signed, SERVER)
+
+    (entry,) = json.loads(fleet.read_text())["upstreams"]
+    assert (entry["apiKeyFile"], entry["slots"]) == ("key", 8)
+
+
+@pytest.mark.parametrize("text", ["", "{", "[]", '{"quotes": [1]}', '{"upstreams": null}'])
+def test_put_quote__invalid_fleet_file__is_refused_and_unchanged(tmp_path: Path, text: str) -> None:
+    fleet = tmp_path / "fleet.json"
+    fleet.write_text(text)
+
+    with pytest.raises(Malformed, match="expected"):
+        put_quote(fleet, served_model("a").signed, SERVER)
+
+    assert fleet.read_text() == text
