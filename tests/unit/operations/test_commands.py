@@ -27,7 +27,6 @@ from rackstream.localnet.options import price_option
 from rackstream.operations.command_line import open_record, signer
 from rackstream.operations.commands import (
     pay,
-    quote,
 )
 
 OWN = "0x00000000000000000000000000000000000000AA"
@@ -141,7 +140,7 @@ def test_six_decimals__number__is_in_millionths() -> None:
     ("command", "option"),
     [
         (pay.cli, "--dollars"),
-        (quote.cli, "--input"),
+        (old_command("quote"), "--input"),
         (old_command("encumber"), "--shares"),
         (click.command(price_option(lambda price_usd6: None)), "--price"),
     ],
