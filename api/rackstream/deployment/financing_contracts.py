@@ -1,34 +1,21 @@
-"""A cluster's Vehicle and facilities: deploys and finds them with ape."""
+"""A cluster's Vehicle and facilities: deploys them with ape, for the scenario and tests."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Any, Final
 
-from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
-from ape.exceptions import ApeException
 
 from rackstream.chain import roles
 from rackstream.chain.deployments import OFFERING
 from rackstream.deployment.artifacts import container
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, instance, selector
-from rackstream.errors import DeploymentError
 
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """Without notice, the registrar could replace a Vehicle before investors can react."""
-
-
-class NoVehicle(DeploymentError):
-    """The cluster's issuer is not a Vehicle, so its shares are not offered."""
-
-    def __init__(self, cluster_id: int, issuer: str) -> None:
-        super().__init__(
-            f"cluster {cluster_id} has no Vehicle: its issuer {issuer} issues the shares itself."
-            " A cluster whose shares are to be offered begins with `rackstream offering create`"
-        )
 
 
 @dataclass(frozen=True)
@@ -109,25 +96,3 @@ def _facility_arguments(
 def offering_of(record: Record) -> ContractInstance:
     """The Offering of a deployment. Raises DeploymentMissing."""
     return instance(OFFERING, record.system().offering.address)
-
-
-def find_vehicle(record: Record, cluster_id: int) -> ContractInstance | None:
-    """The cluster's Vehicle: its issuer, if that is a Vehicle of this deployment's Offering."""
-    entry = record.deployment.find(OFFERING)
-    issuer = str(record.system().registry.issuerOf(cluster_id))
-    if entry is None or not chain.provider.get_code(issuer):
-        return None
-    vehicle = instance("Vehicle", issuer)
-    try:
-        return vehicle if vehicle.OFFERING() == entry.address else None
-    except ApeException:
-        # Another contract, such as a multi-signature account.
-        return None
-
-
-def vehicle_of(record: Record, cluster_id: int) -> ContractInstance:
-    """The cluster's Vehicle. Raises NoVehicle."""
-    vehicle = find_vehicle(record, cluster_id)
-    if vehicle is None:
-        raise NoVehicle(cluster_id, str(record.system().registry.issuerOf(cluster_id)))
-    return vehicle
