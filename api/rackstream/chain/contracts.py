@@ -326,9 +326,10 @@ class ClusterShare(Contract):
         successor = await self.read("successorOf", lost, block=block)
         return None if successor == ZERO_ADDRESS else Address(successor)
 
-    async def would_claim(self, owner: Address) -> int:
+    async def would_claim(self, owner: Address, *, block: At = "latest") -> int:
         """The amount that a claim of `owner` would pay now. Raises ContractReverted."""
-        answer = await self.client.call(self.address, self.encode_claim_for(owner), sender=owner)
+        data = self.encode_claim_for(owner)
+        answer = await self.client.call(self.address, data, sender=owner, block=block)
         return int(self.abi.functions["claimFor"].decode(answer)[0])
 
     def encode_claim_for(self, owner: Address) -> bytes:
@@ -344,10 +345,6 @@ class HolderDesk(Contract):
     """contracts/share/interfaces/IHolderDesk.sol."""
 
     ABI = "HolderDesk"
-
-    def encode_claim_many(self, owner: Address, cluster_ids: Sequence[ClusterId]) -> bytes:
-        """Calldata of `claimMany`."""
-        return self.encode("claimMany", owner, list(cluster_ids))
 
 
 class Waterfall(Contract):

@@ -96,6 +96,14 @@ class IncomeKind(IntEnum):
     OTHER = 3
 
 
+class ProceedsKind(IntEnum):
+    """ICapitalProceeds.ProceedsKind."""
+
+    SALE = 0
+    INSURANCE = 1
+    OTHER = 2
+
+
 @dataclass(frozen=True, slots=True)
 class Cluster:
     """IClusterRegistry.Cluster; `share` is None until it is registered."""

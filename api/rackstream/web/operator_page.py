@@ -154,8 +154,7 @@ def operator_tasks(
                 Actor.OPERATOR,
                 f"Withdraw {dollars(covered)}",
                 "This running cost is final and covered by income.",
-                f"rackstream run withdraw_operating_cost --network NODE --cluster {number}"
-                " --account YOURS",
+                f"rackstream income withdraw-costs {number} --account YOURS",
             )
         )
     if due.final_epochs:
@@ -172,7 +171,7 @@ def operator_tasks(
                 Actor.OPERATOR,
                 "Find out why income cannot be distributed",
                 f"{dollars(income.undistributed)} waits, and the contract refuses to split it.",
-                f"rackstream run distribute --network NODE --cluster {number} --dry-run",
+                f"rackstream income distribute {number} --dry-run",
                 is_problem=True,
             )
         )
@@ -184,7 +183,7 @@ def operator_tasks(
                 Actor.KEEPER,
                 f"Distribute {amount}",
                 "Customers have paid it." if waits else "Final hours have released it for holders.",
-                f"rackstream run distribute --network NODE --cluster {number} --account YOURS",
+                f"rackstream income distribute {number} --account YOURS",
             )
         )
     owed = sum(one.assigned_usd6 - one.paid_usd6 for one in tranches)

@@ -6,25 +6,36 @@
 from __future__ import annotations
 
 from collections import Counter
+from pathlib import Path
 
 from rich.table import Table
 
-from rackstream.deployment.network import query_chain
-from rackstream.deployment.record import Record
+from rackstream.chain.platform import Platform
+from rackstream.kit.cli.nouns import Needs, Verb
+from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import money, numbers, table_of
+from rackstream.statement.files import kind_of, write
 from rackstream.statement.income_statement import IncomeStatement, Year, parse_zone
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
 
 
-def read(record: Record, owner: Address, year: int, zone: str) -> IncomeStatement:
+async def read(platform: Platform, owner: Address, year: int, zone: str) -> IncomeStatement:
     """The account's statement. Raises as `StatementReader.read`, and Malformed, OutOfRange."""
-    wanted = Year(year, parse_zone(zone))
-    return query_chain(
-        record.chain_id,
-        lambda client: StatementReader(client, record.deployment).read(owner, wanted),
-        origin=record.deployment.origin,
-    )
+    reader = StatementReader(platform.client, platform.deployment)
+    return await reader.read(owner, Year(year, parse_zone(zone)))
+
+
+async def _show(run: Run, owner: Address, year: int, zone: str, file: str | Path | None) -> None:
+    path = None if file is None else Path(file).expanduser()
+    kind = None if path is None else kind_of(path)
+    statement = await read(run.platform, owner, year, zone)
+    run.show(statement, table(statement))
+    if path is not None and kind is not None:
+        run.say(f"Written to {' and '.join(map(str, write(statement, kind, path)))}")
+
+
+show = Verb("statement", _show, Needs())
 
 
 def table(statement: IncomeStatement) -> Table:
@@ -41,8 +52,8 @@ def table(statement: IncomeStatement) -> Table:
     shown = table_of(f"Income of {statement.holder}", f"month ({statement.zone})")
     numbers(shown, *columns)
     for month in sorted({*earned, *paid, *interest}):
-        amounts = (money(one[month]) for one in columns.values())
+        amounts = (money(column[month]) for column in columns.values())
         shown.add_row(f"{statement.year}-{month:02}", *amounts)
     shown.add_section()
-    shown.add_row(str(statement.year), *(money(one.total()) for one in columns.values()))
+    shown.add_row(str(statement.year), *(money(column.total()) for column in columns.values()))
     return shown

@@ -9,7 +9,6 @@ from rackstream.deployment.network import connected_chain_id
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput
 from rackstream.kit.cli.ape_bridge import load_account
-from rackstream.operations.command_line import signer
 from rackstream.types import LOCAL_CHAIN_ID
 
 
@@ -32,7 +31,7 @@ def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
     if isinstance(sender, AccountAPI):
         return sender
     if isinstance(sender, str):
-        return signer(sender)
+        return load_account(sender)
     if isinstance(who, AccountAPI):
         return who
     if owner in accounts:
@@ -44,7 +43,7 @@ def sender_for(who: object, owner: str, sender: object) -> AccountAPI:
             " its payee.",
             value=owner,
         )
-    return signer(None)
+    return load_account("TEST::0")
 
 
 def account_of(who: object) -> AccountAPI:

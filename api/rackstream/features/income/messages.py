@@ -8,6 +8,9 @@ from rackstream.chain.explain import Reverts
 
 NOTHING_TO_CLAIM: Final = "There is nothing to claim yet."
 
+_ZERO: Final = "The amount must be more than zero."
+_DECIMALS: Final = "The stablecoin {stablecoin} has {decimals} decimals; it must have {required}."
+
 REVERTS: Final[Reverts] = {
     "ClusterShare_NothingToClaim": NOTHING_TO_CLAIM,
     "ClusterShare_IncomeFrozen": (
@@ -17,5 +20,51 @@ REVERTS: Final[Reverts] = {
     "HolderDesk_TooLittleGas": (
         "The transaction had too little gas. Claim again with the gas limit that your wallet"
         " suggests."
+    ),
+    "Waterfall_NotEarning": "Cluster {clusterId} has not gone live, so it cannot have income yet.",
+    "Waterfall_ZeroAmount": _ZERO,
+    "Waterfall_OverLimit": (
+        "The amount is {amountUsd6}, but the cluster can receive at most {limit:usd} more."
+    ),
+    "Waterfall_UnsupportedStablecoin": _DECIMALS,
+    "Waterfall_NothingToWithdraw": "Cluster {clusterId} has nothing to pay to {account} now.",
+    "Waterfall_ReserveTooSmall": (
+        "The amount is {amountUsd6}, but the reserve holds only {limit:usd}."
+    ),
+    "Waterfall_TooManyTranches": "Cluster {clusterId} already has the maximum of {limit} loans.",
+    "Waterfall_TrancheOfAnotherCluster": (
+        "The loan {tranche} belongs to cluster {trancheClusterId}, not to cluster {clusterId}."
+    ),
+    "Waterfall_TrancheKnown": "The loan {tranche} is already in the cluster’s waterfall.",
+    "Waterfall_NotATranche": "{tranche} is not a loan of cluster {clusterId}.",
+    "Waterfall_TooLateForDebt": (
+        "Loans rank before holders, so cluster {clusterId} could add one to its waterfall only"
+        " before its funding began."
+    ),
+    "Waterfall_NoSpecToApply": (
+        "Cluster {clusterId} has no specification to apply now. The one from epoch {specEpoch} is"
+        " applied, and hours are resolved up to epoch {resolvedEpoch}."
+    ),
+    "CapitalProceeds_UnsupportedStablecoin": _DECIMALS,
+    "CapitalProceeds_BooksOpen": (
+        "Cluster {clusterId} is not retired. Only a retired cluster takes proceeds."
+    ),
+    "CapitalProceeds_NoHolders": "Cluster {clusterId} has no holders who could receive proceeds.",
+    "CapitalProceeds_ZeroAmount": _ZERO,
+    "CapitalProceeds_Short": "The stablecoin delivered only {received:usd} of {amountUsd6}.",
+    "CapitalProceeds_OverLimit": (
+        "The amount is {amountUsd6}, but the cluster can take at most {limit:usd} more in proceeds."
+    ),
+    "CapitalProceeds_LendersUnpaid": (
+        "Cluster {clusterId} still owes its lenders {owedUsd6}. Pay that as income and distribute"
+        " it first."
+    ),
+    "CapitalProceeds_NothingToClaim": "{owner} has no proceeds to claim from cluster {clusterId}.",
+    "CapitalProceeds_Frozen": (
+        "An order has frozen {owner} in cluster {clusterId}. Its proceeds are held until the freeze"
+        " ends."
+    ),
+    "CapitalProceeds_Overdrawn": (
+        "The claim is for {amountUsd6}, but only {limit:usd} of the cluster’s proceeds is left."
     ),
 }

@@ -1,4 +1,4 @@
-"""An account's income in all clusters, computed from its holdings. Amounts are in 10⁻⁶ dollars."""
+"""The income of clusters and of accounts. Amounts are in 10⁻⁶ dollars."""
 
 from __future__ import annotations
 
@@ -6,23 +6,81 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import cached_property
+from itertools import pairwise
 from typing import Final
 
+from rackstream.chain.plan import NEXT_BLOCK
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import (
     EARNED_SCALE,
     AccountState,
 )
-from rackstream.features.clusters.reader.blocks import HoldingReading, ShareReading
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.reader.blocks import (
+    BlockReader,
+    ChainReader,
+    HoldingReading,
+    ShareReading,
+)
 from rackstream.features.clusters.reader.figures import (
     ClusterPage,
     GrowingAmount,
     Rate,
     stream_rates,
 )
-from rackstream.types import Address
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import Address, Epoch
 
 FROZEN_WHOLE: Final = 2**64 - 1
 """`AccountState.frozen` of an account that cannot claim."""
+
+_COST_SCALE: Final = 36 * 10**9
+_CENT: Final = 10_000
+
+
+async def newest_block(platform: Platform) -> BlockReader:
+    """Reads at the newest block, final or not, so that a command sees the one before it."""
+    reader = ChainReader(platform.client, platform.deployment, depth=0, cache_seconds=0)
+    return await reader.latest()
+
+
+async def holders_part(platform: Platform, cluster_id: int) -> int:
+    """What a distribution would assign to the holders now. Raises ContractReverted."""
+    return int(await platform.waterfall.read("distribute", cluster_id, block=NEXT_BLOCK))
+
+
+async def daily_cost(platform: Platform, cluster_id: int) -> int:
+    """The maximum cost of running a cluster for a day, by the formula of OperatingCost.sol, rounded
+    up to a cent."""
+    spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
+    energy = spec.gpu_max_power_watts * spec.pue_bps * spec.tariff_usd6_per_kwh
+    rate = energy + spec.contracted_rate_usd6_per_gpu_hour * 10**7
+    return -(-spec.gpu_count * SECONDS_A_DAY * rate // (_COST_SCALE * _CENT)) * _CENT
+
+
+async def final_hours(
+    platform: Platform, cluster_id: int, count: int
+) -> dict[Epoch, ClusterFigures]:
+    """The figures of a cluster's last `count` final hours, newest first."""
+    events = platform.oracle.newest_first(
+        ["FiguresFinal"], from_block=platform.block_of("MetricsOracle"), first_indexed=cluster_id
+    )
+    hours: dict[Epoch, ClusterFigures] = {}
+    while len(hours) < count and (event := await anext(events, None)):
+        hours[event.fields["epoch"]] = ClusterFigures.unpack(event.fields["figures"])
+    return hours
+
+
+def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
+    """An amount at a later second, rounded down. On a quiet chain the newest block is old."""
+    now = max(now, amount.rates[0].since)
+    added = sum(
+        max(0, min(until, now) - since) * usd6
+        for (since, usd6), (until, _) in pairwise(amount.rates)
+    )
+    later = (rate for rate in amount.rates if rate.since > now)
+    return GrowingAmount(amount.usd6 + int(added), (Rate(now, amount.rate_at(now)), *later))
 
 
 def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:

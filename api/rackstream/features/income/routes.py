@@ -19,7 +19,12 @@ from rackstream.features.clusters.reader.blocks import (
     ChainReader,
     news_of_holding,
 )
-from rackstream.features.income.plans import describe_outcome, plan_claim, plan_payee, shares_of
+from rackstream.features.income.plans.claims import (
+    describe_outcome,
+    plan_claim,
+    plan_payee,
+    shares_of,
+)
 from rackstream.features.income.reader import portfolio_page
 from rackstream.features.income.schemas import (
     IncomeAnswer,

@@ -89,3 +89,18 @@ def history_table(position: LoanPosition) -> Table:
     for entry in position.history.entries[-ENTRIES_SHOWN:]:
         table.add_row(utc(entry.time), describe_event(entry.event))
     return table
+
+
+def collateral_table(loans: Sequence[LoanPosition]) -> Table:
+    table = table_of("Shares in loan wallets", "cluster")
+    numbers(table, "shares", "debt", "income to collect")
+    table.add_column("state", overflow="fold")
+    for loan in loans:
+        table.add_row(
+            str(loan.history.id.cluster_id),
+            shares(loan.shares),
+            money(loan.debt_usd6),
+            money(loan.uncollected_usd6),
+            describe_phase(loan),
+        )
+    return table

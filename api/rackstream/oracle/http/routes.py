@@ -227,7 +227,7 @@ async def get_quality(
     the cluster's first epoch are listed only if there were payments.
 
     Read from the chain at its newest block. At most 31 days, 5,000 payments, 50,000 declarations of
-    related parties and 30 s; one request at a time. `rackstream run quality` computes the same
+    related parties and 30 s; one request at a time. `rackstream cluster quality` computes the same
     without trusting this reporter.
     """
     found = await reporter_of(request).revenue_audit.hours(ClusterId(cluster_id), hours)

@@ -5,14 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.abi import decode_revert
-from rackstream.chain.contracts import ClusterRegistry, ClusterShare, HolderDesk, Stablecoin
+from rackstream.chain.contracts import At, CapitalProceeds, ClusterShare, HolderDesk, Stablecoin
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Log
+from rackstream.chain.views import EARNED_SCALE, Log
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import (
     ContractReverted,
@@ -22,7 +23,7 @@ from rackstream.errors import (
     UnknownCluster,
 )
 from rackstream.features.income.messages import NOTHING_TO_CLAIM
-from rackstream.formatting import dollars, exact_dollars, short
+from rackstream.formatting import dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
 
 MAX_CLAIMS: Final = 32
@@ -34,51 +35,116 @@ MAX_CLUSTERS: Final = 1_000
 _PARALLEL_CLAIMS: Final = 4
 """Simulated claims at a time. Each is a request of its own."""
 
+_PARALLEL_CALLS: Final = 256
 _CENT: Final = 10_000
 _NOTHING: Final = "ClusterShare_NothingToClaim"
 _BLOCKED: Final = "The stablecoin’s issuer has blocked the address that would be paid."
 
 
-async def plan_claim(platform: Platform, owner: Address, cluster_ids: Sequence[ClusterId]) -> Plan:
-    """A claim of `owner`'s income in these clusters, at most MAX_CLAIMS: the largest amounts.
-    Those that cannot pay are left out.
+@dataclass(frozen=True, slots=True)
+class Claims:
+    """The steps that pay out an owner's income, and the clusters that refuse to pay."""
 
-    Raises TransactionRefused if none can pay, UnknownCluster.
-    """
-    shares = await shares_of(platform, cluster_ids)
-    amounts = await asyncio.gather(*(one.claimable_usd6(owner) for one in shares.values()))
-    earned = {one: usd6 for one, usd6 in zip(shares, amounts, strict=True) if usd6}
+    steps: Sequence[Step]
+    refusals: Mapping[ClusterId, ContractReverted]
+    postponed: int
+    """The number of clusters with income that were left for another claim."""
+
+
+async def find_claims(
+    platform: Platform,
+    owner: Address,
+    shares: Mapping[ClusterId, ClusterShare],
+    *,
+    limit: int | None = None,
+    block: At = NEXT_BLOCK,
+) -> Claims:
+    """Claims of `owner`'s income, MAX_CLAIMS clusters in each step. With `limit`, only that many
+    clusters are claimed: those with the largest amounts."""
+
+    async def simulate(cluster_id: ClusterId) -> int | ContractReverted:
+        try:
+            return await shares[cluster_id].would_claim(owner, block=block)
+        except ContractReverted as refusal:
+            return refusal
+
+    amounts = await map_concurrently(
+        lambda share: share.claimable_usd6(owner, block=block), shares.values(), _PARALLEL_CALLS
+    )
+    earned = {cluster_id: usd6 for cluster_id, usd6 in zip(shares, amounts, strict=True) if usd6}
     waiting = sorted(earned, key=earned.__getitem__, reverse=True)
     due: dict[ClusterId, int] = {}
     refusals: dict[ClusterId, ContractReverted] = {}
-    while waiting and len(due) < MAX_CLAIMS:
-        room = MAX_CLAIMS - len(due)
+    while waiting and (room := (limit or len(earned)) - len(due)):
         tried, waiting = waiting[:room], waiting[room:]
-        answers = await map_concurrently(
-            lambda one: _would_claim(shares[one], owner), tried, _PARALLEL_CLAIMS
-        )
+        answers = await map_concurrently(simulate, tried, _PARALLEL_CLAIMS)
         for cluster_id, answer in zip(tried, answers, strict=True):
             if isinstance(answer, int):
                 due[cluster_id] = answer
             elif answer.name != _NOTHING:
                 refusals[cluster_id] = answer
-    if not due:
-        raise TransactionRefused(
-            _cannot_pay(refusals) or await _why_nothing(owner, shares.values()),
-            value=owner,
+    steps = []
+    for first in range(0, len(due), MAX_CLAIMS):
+        chosen = sorted(due)[first : first + MAX_CLAIMS]
+        payees = await asyncio.gather(*(shares[number].payee_of(owner) for number in chosen))
+        verb = "pays" if len(chosen) == 1 else "pay"
+        text = _paid(verb, {number: due[number] for number in chosen}, set(payees))
+        steps.append(
+            shares[chosen[0]].step("claimFor", owner, text=text)
+            if len(chosen) == 1
+            else platform.get(HolderDesk).step("claimMany", owner, chosen, text=text)
         )
-    chosen = sorted(due)
-    payees = await asyncio.gather(*(shares[one].payee_of(owner) for one in chosen))
-    text = _paid("pays" if len(chosen) == 1 else "pay", due, set(payees))
-    if waiting:
-        text += f" Claim again for the other {len(waiting)}."
-    if refusals:
-        text += f" {_cannot_pay(refusals)}"
-    if len(chosen) == 1:
-        share = shares[chosen[0]]
-        return Plan.of(Step(share.address, share.encode_claim_for(owner), text))
-    desk = HolderDesk(platform.client, platform.deployment.address_of("HolderDesk"))
-    return Plan.of(Step(desk.address, desk.encode_claim_many(owner, chosen), text))
+    return Claims(steps, refusals, len(waiting))
+
+
+async def plan_claim(platform: Platform, owner: Address, cluster_ids: Sequence[ClusterId]) -> Plan:
+    """One transaction for a browser wallet, with the amounts of the newest block.
+
+    Raises TransactionRefused if no cluster can pay, UnknownCluster.
+    """
+    shares = await shares_of(platform, cluster_ids)
+    claims = await find_claims(platform, owner, shares, limit=MAX_CLAIMS, block="latest")
+    if not claims.steps:
+        raise TransactionRefused(
+            cannot_pay(claims.refusals) or await _why_nothing(owner, shares.values()), value=owner
+        )
+    (step,) = claims.steps
+    text = step.text
+    if claims.postponed:
+        text += f" Claim again for the other {claims.postponed}."
+    if claims.refusals:
+        text += f" {cannot_pay(claims.refusals)}"
+    return Plan.of(replace(step, text=text))
+
+
+async def plan_assigned_claims(
+    platform: Platform,
+    sender: Address,
+    owner: Address,
+    payee: Address,
+    shares: Mapping[ClusterId, ClusterShare],
+) -> Plan:
+    """Pay `payee` the income that `owner` assigned to it."""
+    steps = []
+    for cluster_id, share in shares.items():
+        interest = await share.interest_state(owner, payee, block=NEXT_BLOCK)
+        if usd6 := interest.earned // EARNED_SCALE:
+            text = _paid("pays", {cluster_id: usd6}, [payee])
+            steps.append(share.step("claimAssigned", owner, payee, text=text))
+    return Plan(steps, is_independent=len(steps) > 1)
+
+
+async def plan_proceeds_claim(
+    platform: Platform, sender: Address, cluster_id: int, owner: Address
+) -> Plan:
+    """Pay out `owner`'s part of a retired cluster's proceeds."""
+    await platform.cluster(cluster_id)
+    capital = platform.get(CapitalProceeds)
+    usd6 = await capital.read("claimableCapitalUsd6", cluster_id, owner)
+    if not usd6:
+        return Plan(note=f"{owner} has no proceeds to claim from cluster {cluster_id}")
+    text = f"Pay out {price(usd6)} of cluster {cluster_id}’s proceeds for {owner}."
+    return Plan.of(capital.step("claimCapital", cluster_id, owner, text=text))
 
 
 async def plan_payee(
@@ -97,7 +163,7 @@ async def plan_payee(
     if is_blocked:
         raise TransactionRefused(_BLOCKED, value=payee)
     records = [*platform.deployment.singletons.values(), *platform.deployment.shares.values()]
-    if payee in {platform.deployment.stablecoin, *(one.address for one in records)}:
+    if payee in {platform.deployment.stablecoin, *(record.address for record in records)}:
         raise TransactionRefused(
             "This is a contract of the platform: what is paid to it is lost."
             " Choose another address.",
@@ -129,26 +195,42 @@ def describe_outcome(
                 changes += f"Claims in cluster {cluster_id} now go to {event.fields['payee']}."
     if changes:
         return changes
-    skipped: dict[ClusterId, ContractReverted] = {}
-    if "HolderDesk" in platform.deployment.contracts:
-        desk = HolderDesk(platform.client, platform.deployment.address_of("HolderDesk"))
-        skipped = {
-            event.fields["clusterId"]: decode_revert(event.fields["reason"])
-            for event in desk.decode_logs(logs)
-            if event.name == "ClaimSkipped"
-        }
+    skipped = skipped_claims(platform, logs)
     words = [_paid("paid", paid, payees)] if paid else ["Nothing was paid."]
     if skipped:
-        words.append(_cannot_pay(skipped))
+        words.append(cannot_pay(skipped))
     elif not paid:
         words.append("The income had been claimed before.")
     return " ".join(words)
 
 
+def skipped_claims(platform: Platform, logs: Sequence[Log]) -> dict[ClusterId, ContractReverted]:
+    """The clusters that refused to pay in a mined claim of several."""
+    if "HolderDesk" not in platform.deployment.contracts:
+        return {}
+    return {
+        event.fields["clusterId"]: decode_revert(event.fields["reason"])
+        for event in platform.get(HolderDesk).decode_logs(logs)
+        if event.name == "ClaimSkipped"
+    }
+
+
 async def _why_nothing(owner: Address, shares: Iterable[ClusterShare]) -> str:
     successors = await asyncio.gather(*(share.successor_of(owner) for share in shares))
-    successor = next((one for one in successors if one is not None), None)
+    successor = next(filter(None, successors), None)
     return NOTHING_TO_CLAIM if successor is None else _recovered(successor)
+
+
+async def all_shares(platform: Platform) -> dict[ClusterId, ClusterShare]:
+    """The shares of all clusters that have one."""
+    registry = platform.registry
+    ids = [ClusterId(number + 1) for number in range(await registry.cluster_count())]
+    clusters = await map_concurrently(registry.cluster, ids, _PARALLEL_CALLS)
+    return {
+        cluster_id: ClusterShare(platform.client, cluster.share)
+        for cluster_id, cluster in zip(ids, clusters, strict=True)
+        if cluster.share is not None
+    }
 
 
 async def shares_of(
@@ -156,7 +238,7 @@ async def shares_of(
 ) -> dict[ClusterId, ClusterShare]:
     if not 0 < len(cluster_ids) <= MAX_CLUSTERS:
         raise OutOfRange("clusters", len(cluster_ids), 1, MAX_CLUSTERS)
-    registry = ClusterRegistry(platform.client, platform.deployment.address_of("ClusterRegistry"))
+    registry = platform.registry
 
     async def share_of(cluster_id: ClusterId) -> ClusterShare:
         try:
@@ -167,7 +249,7 @@ async def shares_of(
             raise UnknownCluster(cluster_id)
         return ClusterShare(platform.client, address)
 
-    shares = await asyncio.gather(*(share_of(one) for one in cluster_ids))
+    shares = await asyncio.gather(*map(share_of, cluster_ids))
     return dict(zip(cluster_ids, shares, strict=True))
 
 
@@ -181,14 +263,6 @@ async def _is_blacklisted(platform: Platform, account: Address) -> bool:
     return False
 
 
-async def _would_claim(share: ClusterShare, owner: Address) -> int | ContractReverted:
-    """What a claim would pay now, or the contract's error."""
-    try:
-        return await share.would_claim(owner)
-    except ContractReverted as refusal:
-        return refusal
-
-
 def _paid(verb: str, amounts: Mapping[ClusterId, int], payees: Collection[Address]) -> str:
     usd6 = sum(amounts.values())
     amount = dollars(usd6) if usd6 >= _CENT else exact_dollars(usd6)
@@ -197,7 +271,7 @@ def _paid(verb: str, amounts: Mapping[ClusterId, int], payees: Collection[Addres
     return f"{source} {verb} {amount} to {to}."
 
 
-def _cannot_pay(refusals: Mapping[ClusterId, ContractReverted]) -> str:
+def cannot_pay(refusals: Mapping[ClusterId, ContractReverted]) -> str:
     return " ".join(
         f"Cluster {cluster_id} cannot pay now. {explain(refusal).sentence}"
         for cluster_id, refusal in refusals.items()

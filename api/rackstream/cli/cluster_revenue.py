@@ -1,0 +1,66 @@
+"""The verbs of `rackstream cluster` that show who paid for its GPUs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.clusters.commands import cluster
+from rackstream.kit.cli.options import cluster_argument
+
+if TYPE_CHECKING:
+    from rackstream.chain.platform import Platform
+    from rackstream.domain.revenue.revenue_audit import AuditedHour
+    from rackstream.kit.cli.run import Run
+
+HOURS_SHOWN: Final = 24
+COLLECTIONS_SHOWN: Final = 12
+
+hours_option = click.option(
+    "--hours",
+    type=click.IntRange(1, 24 * 366),
+    default=HOURS_SHOWN,
+    show_default=True,
+    help="Number of hours, up to the current one.",
+)
+
+
+@cluster.reads("quality")
+@cluster_argument
+@hours_option
+async def quality(run: Run, cluster_id: int, hours: int) -> None:
+    """Show unbilled GPU time and income from related parties, by the hour."""
+    from rackstream.features.income.tables import quality_table
+
+    audited = await audit_hours(run.platform, cluster_id, hours)
+    run.show([hour.to_json() for hour in audited], quality_table(cluster_id, audited))
+
+
+async def audit_hours(
+    platform: Platform, cluster_id: int, count: int = HOURS_SHOWN
+) -> list[AuditedHour]:
+    """The newest `count` hours of a cluster, the current one first."""
+    from rackstream.audit.revenue_auditor import RevenueAuditor
+    from rackstream.types import ClusterId
+
+    auditor = RevenueAuditor(platform.client, platform.deployment, ClusterId(cluster_id))
+    return await auditor.hours(count)
+
+
+@cluster.reads("inference")
+@cluster_argument
+@click.option(
+    "--limit",
+    type=click.IntRange(1, 10_000),
+    default=COLLECTIONS_SHOWN,
+    show_default=True,
+    help="Number of payments.",
+)
+async def inference(run: Run, cluster_id: int, limit: int) -> None:
+    """List a cluster's last payments for inference."""
+    from rackstream.features.payments.allocations import allocations_table, read_allocations
+
+    found = await read_allocations(run.platform, cluster_id, limit)
+    none = f"Cluster {cluster_id} has received no payments for inference yet."
+    run.show(found, allocations_table(cluster_id, found) if found else none)

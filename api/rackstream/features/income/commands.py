@@ -1,0 +1,305 @@
+"""`rackstream income`, and the verbs of `rackstream cluster` that show or move its money."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.clusters.commands import cluster
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import (
+    DOCUMENT_HELP,
+    ID,
+    Reference,
+    SixDecimals,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from rackstream.chain.contracts import ClusterShare
+    from rackstream.chain.signer import Sent
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address, ClusterId
+
+HOURS_SHOWN: Final = 12
+
+income = Noun("income", "Claim what your shares earned; pay and distribute a cluster's income.")
+
+dollars_option = click.option(
+    "--dollars", "amount", type=SixDecimals(), required=True, help="The amount."
+)
+_owner_option = click.option("--owner", type=Wallet(), help="The holder. Default: your account.")
+
+
+@income.sends("claim", signer="anybody; the income always goes to the holder or its payee")
+@click.option(
+    "--cluster",
+    "cluster_ids",
+    type=ID,
+    multiple=True,
+    help="Id of a cluster. Repeatable; default: all clusters.",
+)
+@_owner_option
+@click.option(
+    "--assigned-to",
+    type=Wallet(),
+    metavar="PAYEE",
+    help="Pay out the income that the holder assigned to PAYEE instead.",
+)
+async def claim(
+    run: Run, cluster_ids: tuple[ClusterId, ...], owner: Address | None, assigned_to: Address | None
+) -> None:
+    """Pay out a holder's income from all clusters, or from some."""
+    from rackstream.chain.plan import Plan
+    from rackstream.errors import TransactionRefused
+    from rackstream.features.income.plans import claims
+
+    platform, owner = run.platform, owner or run.address
+    shares = {number: await platform.share(number) for number in cluster_ids}
+    shares = shares or await claims.all_shares(platform)
+    if assigned_to is not None:
+        plan = await claims.plan_assigned_claims(platform, run.address, owner, assigned_to, shares)
+        if not _say_claims(run, await run.send(plan), shares, "AssignedIncomeClaimed"):
+            run.say(f"{assigned_to} has no income to claim that {owner} assigned", claims=[])
+        return
+    found = await claims.find_claims(platform, owner, shares)
+    terms = [claims.cannot_pay(found.refusals)] if found.refusals else []
+    sent = await run.send(Plan(found.steps, terms))
+    has_paid = _say_claims(run, sent, shares, "IncomeClaimed")
+    if refusals := {**found.refusals, **claims.skipped_claims(platform, sent.logs)}:
+        raise TransactionRefused(claims.cannot_pay(refusals), value=owner)
+    if not has_paid:
+        run.say(f"{owner} has no income to claim", claims=[])
+
+
+def _say_claims(run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], name: str) -> bool:
+    """Print the payments in the events with this name; False if there are none."""
+    from rackstream.formatting import price
+
+    claims = []
+    for cluster_id, share in shares.items():
+        for event in sent.events(share, name):
+            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+            claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
+            run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)
+    return bool(claims)
+
+
+@income.sends("claim-proceeds", signer="anybody; the money always goes to the holder or its payee")
+@cluster_argument
+@_owner_option
+async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> None:
+    """Pay out a holder's part of a retired cluster's proceeds."""
+    from rackstream.features.income.plans.claims import plan_proceeds_claim
+    from rackstream.formatting import price
+
+    owner = owner or run.address
+    sent = await run.send(await plan_proceeds_claim(run.platform, run.address, cluster_id, owner))
+    for event in sent.events(run.platform.contract("CapitalProceeds"), "CapitalClaimed"):
+        usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+        run.say(f"{price(usd6)} of the proceeds paid out for {owner}", amountUsd6=usd6, payee=payee)
+
+
+@income.sends("pay", signer="the customer")
+@cluster_argument
+@dollars_option
+@click.option(
+    "--kind",
+    type=click.Choice(["inference", "lease", "forward", "other"]),
+    default="other",
+    show_default=True,
+    help="What is paid for.",
+)
+@click.option(
+    "--ref",
+    "reference",
+    type=Reference(),
+    default="",
+    help="Reference such as an invoice number: a text of up to 32 bytes, or 32 bytes in hex.",
+)
+async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: bytes) -> None:
+    """Pay income to a cluster, as a customer.
+
+    With --ref, a payment is made only once: repeating the command with the same account and
+    reference sends nothing.
+    """
+    from rackstream.chain.views import IncomeKind
+    from rackstream.domain.signing.codec import to_hex
+    from rackstream.features.income.plans.waterfall import plan_payment
+    from rackstream.formatting import price
+
+    plan = await plan_payment(
+        run.platform, run.address, cluster_id, amount, IncomeKind[kind.upper()], reference
+    )
+    if sent := await run.send(plan):
+        tx_hash = to_hex(sent.receipt.tx_hash)
+        text = f"{price(amount)} paid to cluster {cluster_id}, transaction {tx_hash}"
+        run.say(text, amountUsd6=amount)
+
+
+@income.sends("distribute", signer="anybody")
+@cluster_argument
+async def distribute(run: Run, cluster_id: int) -> None:
+    """Split a cluster's income between operator, lenders, reserve and holders.
+
+    The operator gets the running cost up to now. Later cost is paid from later income.
+    """
+    from rackstream.features.income.plans.waterfall import plan_distribution
+    from rackstream.formatting import price
+
+    sent = await run.send(await plan_distribution(run.platform, run.address, cluster_id))
+    split = sent.events(run.platform.waterfall, "IncomeDistributed")[0].fields
+    for label, field in (
+        ("operator ", "operatorUsd6"),
+        ("lenders  ", "tranchesUsd6"),
+        ("reserve  ", "reserveUsd6"),
+        ("holders  ", "holdersUsd6"),
+        ("operating cost not covered yet:", "shortfallUsd6"),
+    ):
+        run.say(f"{label} {price(split[field])}", **{field: split[field]})
+
+
+@income.sends("withdraw-costs", signer="the cluster's operator")
+@cluster_argument
+@click.option("--payee", type=Wallet(), help="Who receives the money. Default: the operator.")
+async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> None:
+    """Pay the operator a cluster's operating cost, as far as it is final and covered."""
+    from rackstream.features.income.plans.waterfall import plan_cost_withdrawal
+    from rackstream.formatting import price
+
+    payee = payee or run.address
+    sent = await run.send(await plan_cost_withdrawal(run.platform, run.address, cluster_id, payee))
+    for event in sent.events(run.platform.waterfall, "OperatingCostWithdrawn"):
+        usd6 = event.fields["amountUsd6"]
+        run.say(f"{price(usd6)} paid to {payee}", amountUsd6=usd6, payee=payee)
+
+
+@cluster.reads("list")
+async def list_clusters(run: Run) -> None:
+    """List all clusters: hardware, status, income of their holders, uptime."""
+    from rackstream.features.clusters.reader.figures import ClusterPage
+    from rackstream.features.clusters.schemas import clusters_answer
+    from rackstream.features.income import reader, tables
+
+    at = await reader.newest_block(run.platform)
+    found = await at.clusters(0, at.cluster_count)
+    pages = [ClusterPage(reading, at.block.time) for reading in found]
+    run.show(
+        clusters_answer(at.block, at.cluster_count, 0, found),
+        tables.clusters_table(pages, await run.platform.now())
+        if pages
+        else "No cluster is registered yet. `rackstream cluster register` registers one.",
+    )
+
+
+@cluster.reads("view")
+@cluster_argument
+async def view_cluster(run: Run, cluster_id: int) -> None:
+    """Show a cluster's specification, and where its income went."""
+    from rackstream.features.clusters.reader.figures import ClusterPage
+    from rackstream.features.clusters.schemas import cluster_answer
+    from rackstream.features.income import reader, schemas, tables
+    from rackstream.kit.cli.json_output import plain
+
+    at = await reader.newest_block(run.platform)
+    reading, tranches = await at.waterfall(cluster_id)
+    waterfall = schemas.waterfall_answer(at.block, reading, tranches)
+    run.show(
+        plain(cluster_answer(at.block, reading)) | {"waterfall": waterfall},
+        tables.facts_table(ClusterPage(reading, at.block.time), await run.platform.now()),
+        tables.waterfall_table(reading.income),
+    )
+
+
+@cluster.reads("uptime")
+@cluster_argument
+@click.option(
+    "--hours",
+    type=click.IntRange(0, 24 * 366),
+    default=HOURS_SHOWN,
+    show_default=True,
+    help="Number of measured hours to list.",
+)
+async def uptime(run: Run, cluster_id: int, hours: int) -> None:
+    """Show a cluster's availability and utilisation, in total and in its last hours."""
+    from rackstream.chain.plan import NEXT_BLOCK
+    from rackstream.features.clusters.reader.figures import cluster_page
+    from rackstream.features.clusters.schemas import cluster_answer
+    from rackstream.features.income import reader, tables
+    from rackstream.kit.cli.json_output import plain
+
+    at, oracle = await reader.newest_block(run.platform), run.platform.oracle
+    page = await cluster_page(at, cluster_id)
+    final = await reader.final_hours(run.platform, cluster_id, hours)
+    age = await oracle.age_seconds(cluster_id, block=NEXT_BLOCK)
+    answer = cluster_answer(at.block, page.reading)
+    listed = [{"epoch": epoch, **plain(figures)} for epoch, figures in final.items()]
+    run.show(
+        {"block": answer.block, "meters": answer.meters, "hours": listed},
+        tables.uptime_table(page, age, await oracle.is_stale(cluster_id, block=NEXT_BLOCK)),
+        *([tables.hours_table(final, page.is_billing_known)] if final else ()),
+        *([tables.explain_no_hours(page)] if hours and not final else ()),
+    )
+
+
+@cluster.sends("draw-reserve", signer="the cluster's trustee")
+@cluster_argument
+@dollars_option
+@click.option("--payee", type=Wallet(), required=True, help="Such as the seller of a GPU.")
+@click.option("--reference", type=Reference(), required=True, help=DOCUMENT_HELP)
+async def draw_reserve(
+    run: Run, cluster_id: int, amount: int, payee: Address, reference: bytes
+) -> None:
+    """Pay for hardware from a cluster's replacement reserve.
+
+    The same amount is paid to a payee once for each reference.
+    """
+    from rackstream.features.income.plans.waterfall import plan_reserve_draw
+    from rackstream.formatting import price
+
+    plan = await plan_reserve_draw(run.platform, run.address, cluster_id, amount, payee, reference)
+    if await run.send(plan):
+        run.say(f"{price(amount)} paid to {payee}", amountUsd6=amount, payee=payee)
+    await say_reserve(run, cluster_id)
+
+
+async def say_reserve(run: Run, cluster_id: int) -> None:
+    """Print what a cluster's reserve holds."""
+    from rackstream.formatting import price
+
+    await run.platform.cluster(cluster_id)
+    state = await run.platform.waterfall.state(cluster_id)
+    usd6 = state.reserve_assigned - state.reserve_drawn
+    run.say(f"reserve of cluster {cluster_id}: {price(usd6)}", reserveUsd6=usd6)
+
+
+@cluster.sends("deposit-proceeds", signer="the payer")
+@cluster_argument
+@dollars_option
+@click.option(
+    "--kind",
+    type=click.Choice(["sale", "insurance", "other"]),
+    required=True,
+    help="Where the money comes from.",
+)
+@click.option("--reference", type=Reference(), required=True, help=DOCUMENT_HELP)
+@again_option
+async def deposit_proceeds(
+    run: Run, cluster_id: int, amount: int, kind: str, reference: bytes, again: bool
+) -> None:
+    """Deposit the proceeds of a retired cluster's sale or insurance for its final holders."""
+    from rackstream.chain.views import ProceedsKind
+    from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
+    from rackstream.formatting import price
+
+    plan = await plan_proceeds_deposit(
+        run.platform, run.address, cluster_id, amount, ProceedsKind[kind.upper()], reference
+    )
+    await run.send(plan, again=again)
+    text = f"{price(amount)} ({kind}) deposited for the holders of cluster {cluster_id}"
+    run.say(text, amountUsd6=amount)

@@ -1,0 +1,1 @@
+"""Plans payments to a cluster, their distribution, and claims."""

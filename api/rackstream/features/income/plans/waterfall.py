@@ -1,0 +1,122 @@
+"""Plans what goes into a cluster's waterfall and proceeds, and what its officers take out."""
+
+from __future__ import annotations
+
+from rackstream.chain.contracts import CapitalProceeds, Contract
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import IncomeKind, ProceedsKind
+from rackstream.features.income.reader import daily_cost, holders_part
+from rackstream.formatting import price
+from rackstream.types import Address
+
+
+async def plan_payment(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    usd6: int,
+    kind: IncomeKind = IncomeKind.OTHER,
+    reference: bytes = bytes(32),
+) -> Plan:
+    """Pay income to a cluster, once for each reference. The zero reference means none."""
+    await platform.cluster(cluster_id)
+    waterfall = platform.waterfall
+    if any(reference) and await _has_event(
+        platform, waterfall, "IncomeReceived", cluster_id, payer=sender, ref=reference
+    ):
+        return Plan(
+            note=f"nothing sent: {sender} has already paid cluster {cluster_id} with this reference"
+        )
+    terms = []
+    if kind in (IncomeKind.LEASE, IncomeKind.FORWARD):
+        terms.append(
+            "The next distribution keeps only the running cost up to then, and passes the rest on."
+            " For later hours, pay in parts when they begin: their running cost is up to"
+            f" {price(await daily_cost(platform, cluster_id))} a day."
+        )
+    text = f"Pay {price(usd6)} to cluster {cluster_id}."
+    return Plan.of(
+        await platform.approval(sender, waterfall, usd6),
+        waterfall.step("receiveIncome", cluster_id, usd6, int(kind), reference, text=text),
+        terms=terms,
+    )
+
+
+async def plan_distribution(platform: Platform, sender: Address, cluster_id: int) -> Plan:
+    """Split a cluster's income between operator, lenders, reserve and holders."""
+    text = f"Distribute the income of cluster {cluster_id}."
+    return Plan.of(
+        platform.waterfall.step("distribute", cluster_id, text=text),
+        terms=await distribution_terms(platform, cluster_id),
+    )
+
+
+async def distribution_terms(platform: Platform, cluster_id: int) -> list[str]:
+    """What a distribution would do now."""
+    await platform.cluster(cluster_id)
+    return [
+        f"holders would get {price(await holders_part(platform, cluster_id))}",
+        f"After that, running cost of up to {price(await daily_cost(platform, cluster_id))} a day"
+        " is paid only from new income",
+    ]
+
+
+async def plan_cost_withdrawal(
+    platform: Platform, sender: Address, cluster_id: int, payee: Address
+) -> Plan:
+    """Pay out the operating cost that is final and covered by income."""
+    await platform.cluster(cluster_id)
+    state = await platform.waterfall.state(cluster_id)
+    if not (usd6 := state.operator_earned - state.operator_paid):
+        return Plan(note="there is no final cost to withdraw yet")
+    text = f"Pay {price(usd6)} of cluster {cluster_id}’s operating cost to {payee}."
+    return Plan.of(platform.waterfall.step("withdrawOperatingCost", cluster_id, payee, text=text))
+
+
+async def plan_reserve_draw(
+    platform: Platform, sender: Address, cluster_id: int, usd6: int, payee: Address, document: bytes
+) -> Plan:
+    """Pay from a cluster's reserve. A payee gets the same amount once for each document."""
+    await platform.cluster(cluster_id)
+    waterfall = platform.waterfall
+    same = {"payee": payee, "amountUsd6": usd6, "documentHash": document}
+    if await _has_event(platform, waterfall, "ReserveDrawn", cluster_id, **same):
+        return Plan(note=f"nothing sent: {payee} already got {price(usd6)} for this reference")
+    text = f"Pay {price(usd6)} from cluster {cluster_id}’s reserve to {payee}."
+    return Plan.of(waterfall.step("drawReserve", cluster_id, usd6, payee, document, text=text))
+
+
+async def plan_proceeds_deposit(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    usd6: int,
+    kind: ProceedsKind,
+    reference: bytes,
+) -> Plan:
+    """Deposit proceeds for the final holders of a retired cluster."""
+    await platform.cluster(cluster_id)
+    capital = platform.get(CapitalProceeds)
+    same = {"payer": sender, "amountUsd6": usd6, "reference_": reference}
+    done_before = None
+    if await _has_event(platform, capital, "ProceedsReceived", cluster_id, **same):
+        done_before = f"{sender} has already deposited {price(usd6)} with this reference."
+    text = f"Deposit {price(usd6)} for the final holders of cluster {cluster_id}."
+    return Plan.of(
+        await platform.approval(sender, capital, usd6),
+        capital.step("depositProceeds", cluster_id, usd6, int(kind), reference, text=text),
+        terms=["A deposit cannot be taken back."],
+        done_before=done_before,
+    )
+
+
+async def _has_event(
+    platform: Platform, contract: Contract, name: str, cluster_id: int, /, **fields: object
+) -> bool:
+    async for event in contract.newest_first(
+        [name], from_block=platform.block_of(contract.ABI), first_indexed=cluster_id
+    ):
+        if all(event.fields[key] == value for key, value in fields.items()):
+            return True
+    return False

@@ -1,0 +1,228 @@
+"""Tables of clusters, their income and their hours, and of portfolios."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from rich.markup import escape
+from rich.table import Table
+
+from rackstream.chain.views import WaterfallState
+from rackstream.domain.revenue.revenue_audit import AuditedHour, is_billing_known
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.income.reader import HoldingRow, PortfolioPage, grown
+from rackstream.formatting import dollars, percent, price, shares, utc
+from rackstream.kit.cli.tables import gpu_hours, money, numbers, table_of
+from rackstream.types import Epoch
+
+BILLING_UNKNOWN: Final = (
+    "Customers paid, but the agents report no billable time: it is not known which busy time was"
+    " paid for. Agents of live GPUs report none, unless RACKSTREAM_AGENT_BILLABLE is busy."
+)
+
+
+def clusters_table(pages: Sequence[ClusterPage], now: int) -> Table:
+    table = table_of("Clusters", "id", "share", "GPUs", "status")
+    numbers(table, "shares\nissued", "to holders\na day", "uptime")
+    for page in pages:
+        cluster, share = page.reading, page.reading.share
+        spec, meters = cluster.spec, cluster.reports.meters
+        table.add_row(
+            str(cluster.id),
+            f"{_text(share.name)}\n[dim]{_text(share.symbol)}[/dim]" if share else "–",
+            f"{spec.gpu_count:,} × {_text(spec.gpu_model)}\n[dim]{_text(spec.region)}[/dim]",
+            cluster.registered.status.name.capitalize(),
+            shares(share.supply if share else 0),
+            dollars(_a_day(page, now)),
+            percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds),
+        )
+    return table
+
+
+def facts_table(page: ClusterPage, now: int) -> Table:
+    cluster, share, spec = page.reading, page.reading.share, page.reading.spec
+    name = _text(share.name) if share else "no share yet"
+    pue = f"{spec.pue_bps // 10_000}.{spec.pue_bps % 10_000:04d}"
+    issued, authorised = share.supply if share else 0, cluster.registered.authorised_shares
+    table = table_of(f"Cluster {cluster.id}: {name}", "property", "value")
+    for row in (
+        ("status", cluster.registered.status.name.capitalize()),
+        ("GPUs", f"{spec.gpu_count:,} × {_text(spec.gpu_model)}, {_text(spec.region)}"),
+        ("power", f"at most {spec.gpu_max_power_watts} W a GPU, PUE {pue}"),
+        ("energy", f"{price(spec.tariff_usd6_per_kwh)} a kWh"),
+        ("other cost", f"{price(spec.contracted_rate_usd6_per_gpu_hour)} a GPU-hour"),
+        ("price paid", price(spec.price_paid_usd6)),
+        ("reserve target", price(spec.reserve_target_usd6)),
+        ("shares", f"{shares(issued)} issued of {shares(authorised)} authorised"),
+        ("share contract", share.address if share else "–"),
+        ("to holders a day", dollars(_a_day(page, now))),
+    ):
+        table.add_row(*row)
+    return table
+
+
+def waterfall_table(income: WaterfallState) -> Table:
+    table = table_of("Income", "level")
+    numbers(table, "amount")
+    for name, usd6 in (
+        ("received from customers", income.received),
+        ("not yet distributed", income.undistributed),
+        ("operator: running cost", income.operator_assigned),
+        ("  of that in escrow", income.escrowed),
+        ("  not yet covered", income.operator_shortfall),
+        ("lenders", income.tranches_assigned),
+        ("replacement reserve", income.reserve_assigned - income.reserve_drawn),
+        ("holders", income.holders_assigned),
+    ):
+        table.add_row(name, _income(usd6))
+    return table
+
+
+def portfolio_table(page: PortfolioPage, now: int) -> Table:
+    table = table_of(f"Portfolio of {page.owner}", "cluster", "share")
+    numbers(table, "shares", "of supply", "earned", "claimed", "claimable", "a day")
+    amounts = []
+    for row in page.rows:
+        unclaimed, claimed = grown(row.claimable, now), row.account.claimed_usd6
+        ready = 0 if row.is_frozen else unclaimed.usd6
+        amounts.append((claimed + unclaimed.usd6, claimed, ready, unclaimed.a_day))
+        table.add_row(
+            str(row.cluster.reading.id),
+            _text(row.share.symbol),
+            _shares_held(row),
+            percent(row.account.balance, row.share.supply),
+            *map(_income, amounts[-1]),
+        )
+    if len(amounts) > 1:
+        table.add_section()
+        totals = (_income(sum(column)) for column in zip(*amounts, strict=True))
+        table.add_row("all", "", "", "", *totals)
+    return table
+
+
+def uptime_table(page: ClusterPage, age_seconds: int, is_stale: bool) -> Table:
+    meters = page.reading.reports.meters
+    contracted = meters.contracted_gpu_seconds
+    billable = percent(meters.billable_gpu_seconds, contracted)
+    table = table_of(f"Uptime of cluster {page.reading.id}", "figure")
+    numbers(table, "value")
+    for row in (
+        ("availability", percent(meters.available_gpu_seconds, contracted)),
+        ("billable utilisation", billable if page.is_billing_known else "not reported"),
+        ("energy, before PUE", _kwh(meters.energy_wh)),
+        ("last final hour", _hour(meters.epoch) if meters.epoch else "none"),
+        ("age of the reading", f"{age_seconds:,} s" + (" [red]stale[/red]" if is_stale else "")),
+    ):
+        table.add_row(*row)
+    return table
+
+
+def hours_table(hours: Mapping[Epoch, ClusterFigures], has_billing: bool) -> Table:
+    table = table_of(f"Last {len(hours)} measured hours", "hour from (UTC)", "epoch")
+    numbers(table, "availability", "busy", "billable", "busy, not billed", "energy")
+    for epoch, hour in hours.items():
+        contracted = hour.contracted_gpu_seconds
+        table.add_row(
+            _hour(epoch),
+            str(epoch),
+            percent(hour.available_gpu_seconds, contracted),
+            percent(hour.busy_gpu_seconds, contracted),
+            percent(hour.billable_gpu_seconds, contracted) if has_billing else "–",
+            gpu_hours(hour.busy_gpu_seconds - hour.billable_gpu_seconds) if has_billing else "–",
+            _kwh(hour.energy_wh),
+        )
+    if not has_billing:
+        table.caption, table.caption_justify = BILLING_UNKNOWN, "left"
+    return table
+
+
+def explain_no_hours(page: ClusterPage) -> str:
+    if not page.is_earning:
+        return (
+            "The cluster is not live yet. Measuring begins after"
+            f" `rackstream cluster go-live {page.reading.id}`."
+        )
+    start = _hour(page.reading.registered.first_epoch)
+    return f"No hour is final yet. The first measured hour begins at {start} UTC."
+
+
+def quality_table(cluster_id: int, hours: Sequence[AuditedHour]) -> Table:
+    """The hours as a table, with totals."""
+    shown = table_of(f"Quality of cluster {cluster_id}", "hour from", "epoch")
+    numbers(
+        shown, "busy", "billable", "busy, not billed", "paid", "by related parties", "related share"
+    )
+    measured = [hour for hour in hours if hour.busy_gpu_seconds is not None]
+    total = AuditedHour(
+        Epoch(0),
+        sum(hour.busy_gpu_seconds or 0 for hour in measured),
+        sum(hour.billable_gpu_seconds or 0 for hour in measured),
+        sum(hour.paid_usd6 for hour in hours),
+        sum(hour.related_usd6 for hour in hours),
+        sum(hour.unknown_usd6 for hour in hours),
+    )
+    has_billing = is_billing_known(
+        total.busy_gpu_seconds or 0, total.billable_gpu_seconds or 0, total.paid_usd6
+    )
+    if not has_billing:
+        shown.caption, shown.caption_justify = BILLING_UNKNOWN, "left"
+    for hour in hours:
+        cells = _quality_cells(hour, has_billing)
+        shown.add_row(utc(epoch_start(hour.epoch)), str(hour.epoch), *cells)
+    shown.add_section()
+    shown.add_row("total", "", *_quality_cells(total, has_billing))
+    return shown
+
+
+def _quality_cells(hour: AuditedHour, has_billing: bool) -> list[str]:
+    related = money(hour.related_usd6)
+    if hour.unknown_usd6:
+        related += f"\n[dim]payer unknown: {hour.unknown_usd6:,}[/dim]"
+    billing = (hour.billable_gpu_seconds, hour.leaked_gpu_seconds)
+    return [
+        _gpu_hours(hour.busy_gpu_seconds),
+        *(_gpu_hours(time) if has_billing else "–" for time in billing),
+        money(hour.paid_usd6),
+        related,
+        percent(hour.related_usd6, hour.paid_usd6),
+    ]
+
+
+def _gpu_hours(gpu_seconds: int | None) -> str:
+    return "not final" if gpu_seconds is None else gpu_hours(gpu_seconds)
+
+
+def _a_day(page: ClusterPage, now: int) -> int:
+    return 0 if page.paid is None else grown(page.paid, now).a_day
+
+
+def _income(usd6: int) -> str:
+    """In cents, unless that would show nothing."""
+    return dollars(usd6) if usd6 >= 10_000 else price(usd6)
+
+
+def _shares_held(row: HoldingRow) -> str:
+    """The number of shares, and below it how many are encumbered or frozen."""
+    account = row.account
+    lines = [shares(account.balance)]
+    if account.encumbered:
+        lines.append(f"[dim]{shares(account.encumbered)} encumbered[/dim]")
+    if account.frozen:
+        lines.append(f"[dim]{'all' if row.is_frozen else shares(account.frozen)} frozen[/dim]")
+    return "\n".join(lines)
+
+
+def _text(text: str) -> str:
+    """A stranger's text, which must control neither rich nor the terminal."""
+    return escape("".join(char if char.isprintable() else "�" for char in text))
+
+
+def _kwh(watt_hours: int) -> str:
+    return f"{watt_hours // 1_000:,}.{watt_hours % 1_000:03d} kWh"
+
+
+def _hour(epoch: int) -> str:
+    return utc(epoch_start(Epoch(epoch))).removesuffix(" UTC")

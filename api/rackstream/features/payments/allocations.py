@@ -1,0 +1,82 @@
+"""A cluster's parts of the payments that gateways collected."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from rich.table import Table
+
+from rackstream.chain.contracts import DecodedEvent, InferencePayments
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import to_hex
+from rackstream.formatting import price
+from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class Allocation:
+    """`income_usd6` excludes the platform's fee and model royalties. `at` is a Unix second."""
+
+    at: int
+    gateway: Address
+    income_usd6: int
+    fee_usd6: int
+    royalty_usd6: int
+    receipts_root: str
+    transaction: str
+
+
+async def read_allocations(platform: Platform, cluster_id: int, limit: int) -> list[Allocation]:
+    """A cluster's last payments for inference, newest first. Raises UnknownCluster."""
+    await platform.cluster(cluster_id)
+    payments = platform.get(InferencePayments)
+    events = payments.newest_first(
+        ["IncomeAllocated"], from_block=platform.block_of(payments.ABI), first_indexed=cluster_id
+    )
+    found: list[Allocation] = []
+    while len(found) < limit and (event := await anext(events, None)):
+        fields = event.fields
+        fee, royalty = fields["feeUsd6"], await _royalty_of(payments, event)
+        found.append(
+            Allocation(
+                (await platform.client.block(event.log.block_number)).time,
+                fields["gateway"],
+                fields["amountUsd6"] - fee - royalty,
+                fee,
+                royalty,
+                to_hex(fields["receiptsRoot"]),
+                to_hex(event.log.tx_hash),
+            )
+        )
+    return found
+
+
+async def _royalty_of(payments: InferencePayments, allocated: DecodedEvent) -> int:
+    """The model royalties in an allocation: the RoyaltyAllocated events between the cluster's
+    previous allocation in the same transaction and this one."""
+    royalty = 0
+    for event in payments.decode_logs((await payments.client.receipt_of(allocated.log)).logs):
+        if event.position >= allocated.position:
+            break
+        if event.fields.get("clusterId") != allocated.fields["clusterId"]:
+            continue
+        # Any other event of the cluster ends the previous allocation.
+        royalty = royalty + event.fields["amountUsd6"] if event.name == "RoyaltyAllocated" else 0
+    return royalty
+
+
+def allocations_table(cluster_id: int, allocations: Sequence[Allocation]) -> Table:
+    title = f"Last {len(allocations)} payments for inference to cluster {cluster_id}"
+    table = table_of(title, "time (UTC)", "transaction", "gateway, receipts root")
+    numbers(table, "income", "royalties", "platform's fee")
+    for row in allocations:
+        table.add_row(
+            f"{datetime.fromtimestamp(row.at, UTC):%Y-%m-%d %H:%M:%S}",
+            row.transaction,
+            f"{row.gateway}\n[dim]{row.receipts_root}[/dim]",
+            *map(price, (row.income_usd6, row.royalty_usd6, row.fee_usd6)),
+        )
+    return table
