@@ -25,9 +25,6 @@ from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.localnet.command import cli as up
 from rackstream.localnet.options import price_option
 from rackstream.operations.command_line import open_record, signer
-from rackstream.operations.commands import (
-    pay,
-)
 
 OWN = "0x00000000000000000000000000000000000000AA"
 
@@ -139,7 +136,7 @@ def test_six_decimals__number__is_in_millionths() -> None:
 @pytest.mark.parametrize(
     ("command", "option"),
     [
-        (pay.cli, "--dollars"),
+        (old_command("pay"), "--dollars"),
         (old_command("quote"), "--input"),
         (old_command("encumber"), "--shares"),
         (click.command(price_option(lambda price_usd6: None)), "--price"),

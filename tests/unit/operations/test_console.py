@@ -8,22 +8,29 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from decimal import Decimal
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.chain.views import IncomeKind
-from rackstream.cli.console import views
+from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.views import ProceedsKind
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
-from rackstream.operations import clusters, income
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.plans.claims import plan_proceeds_claim
+from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
+from rackstream.features.payments.allocations import read_allocations
+from rackstream.operations import clusters
 from rackstream.operations.lifecycle import retirement
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
+from tests.support.recorded_income import pay_and_distribute
 from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
 
 DAY = 86_400
@@ -67,8 +74,7 @@ def market(
     life.issue(share, [holder, other_holder], [300 * SHARE, 100 * SHARE])
     system.registry.goLive(cluster_id, sender=issuer)
     life.give_usd(customer, 1_000 * USD)
-    income.pay(record, system, cluster_id, 1_000 * USD, IncomeKind.LEASE, bytes(32), customer)
-    income.distribute(system, cluster_id, customer)
+    pay_and_distribute(record, cluster_id, 1_000 * USD, customer)
     system.registry.registerCluster(issuer, SHARE, default_spec(gpuCount=16), sender=registrar)
     return Market(record, system, life, share.address)
 
@@ -105,24 +111,25 @@ def _stream_for(seconds: int) -> None:
 def test_clusters__two_of_them__are_listed(shown: Shown) -> None:
     first, second, third, _ = _rows(shown("clusters"))
 
-    assert first[:6] == [
-        "1",
-        "Rackstream Node 1",
-        "8 × H100-SXM5-80GB",
-        "eu-north-1",
-        "Live",
-        "400",
-    ]
-    assert second[1] == "RACK1"
-    assert third[:6] == ["2", "–", "16 × H100-SXM5-80GB", "eu-north-1", "Proposed", "0"]
+    assert first[:5] == ["1", "Rackstream Node 1", "8 × H100-SXM5-80GB", "Live", "400"]
+    assert second[1:3] == ["RACK1", "eu-north-1"]
+    assert third[:5] == ["2", "–", "16 × H100-SXM5-80GB", "Proposed", "0"]
 
 
 def test_clusters__none__says_how_to_register(
-    market: Market, shown: Shown, monkeypatch: pytest.MonkeyPatch
+    shown: Shown, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(views, "read_clusters", lambda record: [])
+    monkeypatch.setattr(BlockReader, "clusters", AsyncMock(return_value=[]))
 
-    assert "`rackstream run register_cluster`" in shown("clusters")
+    assert "`rackstream cluster register" in shown("clusters")
+
+
+def test_clusters__markup_and_control_characters__stay_text(
+    shown: Shown, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(ClusterShare, "name", AsyncMock(return_value="[/b]\x1b[2J"))
+
+    assert "[/b]�[2J" in shown("clusters")
 
 
 def test_cluster__live_one__shows_specification_and_income(shown: Shown, market: Market) -> None:
@@ -130,14 +137,13 @@ def test_cluster__live_one__shows_specification_and_income(shown: Shown, market:
 
     facts = {row[0]: row[1] for row in _rows(text)}
     assert facts["power"] == "at most 700 W a GPU, PUE 1.3000"
-    assert facts["energy"] == "$0.092900 (92,900 units) a kWh"
-    assert facts["price paid"] == "$300,000.00 (300,000,000,000 units)"
+    assert facts["energy"] == "$0.0929 a kWh"
+    assert facts["price paid"] == "$300,000.00"
     assert facts["shares"] == "400 issued of 1,000,000 authorised"
     assert facts["share contract"] == market.share
-    income = {row[0]: row[1:] for row in _rows(text) if len(row) == 3}
-    assert income["received from customers"] == ["$1,000.00", "1,000,000,000"]
-    assert income["replacement reserve"] == ["$100.00", "100,000,000"]
-    assert income["holders"] == ["$900.00", "900,000,000"]
+    assert facts["received from customers"] == "$1,000.00"
+    assert facts["replacement reserve"] == "$100.00"
+    assert facts["holders"] == "$900.00"
 
 
 def test_cluster__proposed_one__has_no_share_yet(shown: Shown) -> None:
@@ -156,21 +162,16 @@ def test_portfolio__holder__sees_shares_income_and_rate(
     shown: Shown, market: Market, holder: AccountAPI
 ) -> None:
     _stream_for(DAY // 4)
-    (holding,) = views.read_portfolio(market.record, holder.address)
 
-    text = shown("portfolio", holder)
+    (row,) = _rows(shown("portfolio", holder))
 
-    dollars_row, units_row = _rows(text)
-    assert dollars_row[:4] == ["1", "RACK1", "300", "75.00 %"]
-    assert dollars_row[5] == "$0.00"
+    assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
+    earned, claimed, claimable, a_day = (Decimal(cell[1:]) for cell in row[4:])
     # 675 dollars over a day and up to one boundary (four hours) more.
-    assert 675 * USD * DAY // (DAY + 4 * 3_600) < holding.usd6_per_day <= 675 * USD
-    assert units_row[7] == f"{holding.usd6_per_day:,}"
-    earned = int(units_row[4].replace(",", ""))
+    assert 675 * 24 // 28 < a_day <= 675
     # A quarter of a day at that rate, and the seconds that the transactions took.
-    assert 0 <= earned - holding.usd6_per_day // 4 < 60 * holding.usd6_per_day // DAY
-    assert units_row[6] == units_row[4]
-    assert dollars_row[4] == f"${earned // 10**4 / 100:,.2f}"
+    assert Decimal("-0.01") <= earned - a_day / 4 < 60 * a_day / DAY
+    assert (claimed, claimable) == (0, earned)
 
 
 def test_portfolio__address_alias_and_account__mean_the_same(
@@ -205,13 +206,11 @@ def test_claim__holder__is_paid_and_can_see_it(
 ) -> None:
     _stream_for(2 * DAY)
 
-    row = _rows(shown("claim", holder))[0]
+    assert f"cluster 1: $674.999999 paid to {holder.address}" in shown("claim", holder)
 
-    paid = int(row[4].replace(",", ""))
-    assert row[:3] == ["1", "RACK1", holder.address]
-    assert paid == market.system.stablecoin.balanceOf(holder) == 675 * USD - 1
-    assert _rows(shown("portfolio", holder))[1][5] == f"{paid:,}"
-    assert f"{holder.address} has nothing to claim now" in shown("claim", holder)
+    assert market.system.stablecoin.balanceOf(holder) == 675 * USD - 1
+    assert _rows(shown("portfolio", holder))[0][5] == "$674.99"
+    assert f"{holder.address} has no income to claim" in shown("claim", holder)
 
 
 def test_statement__income_and_capital__are_those_that_were_claimed(
@@ -227,9 +226,8 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     shown("claim", holder)
     market.life.give_usd(customer, 80 * USD)
     retirement.retire(system, 1, issuer)
-    kind, reference = retirement.ProceedsKind.SALE, b"\x44" * 32
-    retirement.deposit_proceeds(system, 1, 80 * USD, kind, reference, customer)
-    capital = retirement.claim_capital(system, 1, holder.address, customer)
+    market.record.send(customer, plan_proceeds_deposit, 1, 80 * USD, ProceedsKind.SALE, bytes(32))
+    market.record.send(customer, plan_proceeds_claim, 1, holder.address)
 
     # Two years, in case one ends within these days.
     now = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
@@ -242,7 +240,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     paid = [row for one in statements for row in one["paid"]["rows"]]
     assert [(row["kind"], int(row["units"])) for row in paid] == [
         ("income", 675 * USD - 1),
-        ("capital", capital),
+        ("capital", 60 * USD - 1),
     ]
     assert sum(int(one["earned"]["usd6"]) for one in statements) == 675 * USD - 1
     assert f"{int(statements[1]['paid']['usd6']):,}" in texts[1]
@@ -268,9 +266,9 @@ def test_claim__for_somebody_else__goes_to_their_payee(
     _stream_for(2 * DAY)
     before = chain.provider.get_nonce(other_holder.address)
 
-    row = _rows(shown("claim", other_holder.address, sender=attacker))[0]
+    text = shown("claim", other_holder.address, sender=attacker)
 
-    assert row[2] == relayer.address
+    assert f"paid to {relayer.address}" in text
     assert market.system.stablecoin.balanceOf(relayer) == 225 * USD - 1
     assert chain.provider.get_nonce(other_holder.address) == before
 
@@ -353,7 +351,7 @@ def test_uptime__paid_but_no_billable_time__is_not_known(
     rows = _rows(text)
     assert ["billable utilisation", "not reported"] in rows
     assert [row[3:6] for row in rows if len(row) == 7] == [["65.97 %", "–", "–"]]
-    assert "it is not known which busy time was paid" in text
+    assert "it is not known which busy time was paid" in " ".join(text.split())
 
 
 def test_uptime__not_live__says_so(shown: Shown) -> None:
@@ -376,14 +374,18 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
         for promised, root in zip((70_000, 100_000), roots, strict=True)
     ]
 
-    newest, last = views.read_collections(market.record, 1)
-    assert (newest.income, newest.fee, newest.root) == (30_000, 0, "0x" + roots[1].hex())
-    assert (newest.at, newest.tx_hash) == (sent[1].timestamp, sent[1].txn_hash)
+    newest, last = market.record.read(lambda platform: read_allocations(platform, 1, 9))
+    assert (newest.income_usd6, newest.fee_usd6, newest.receipts_root) == (
+        30_000,
+        0,
+        "0x" + roots[1].hex(),
+    )
+    assert (newest.at, newest.transaction) == (sent[1].timestamp, sent[1].txn_hash)
     assert newest.gateway == keeper.address
-    assert (last.income, last.tx_hash) == (70_000, sent[0].txn_hash)
+    assert (last.income_usd6, last.transaction) == (70_000, sent[0].txn_hash)
 
-    assert "30,000" in (text := shown("inference", 1, collections=1))
-    assert "70,000" not in text
+    assert "$0.03" in (text := shown("inference", 1, collections=1))
+    assert "$0.07" not in text
     assert "cluster 9 is not known" in shown("inference", 9)
 
 
@@ -406,7 +408,7 @@ def test_verb__nothing_deployed__says_what_to_do(tmp_path: Path) -> None:
     InvestorConsole(tmp_path, console).verbs()["clusters"]()
 
     assert "not deployed on chain 31337" in output.getvalue()
-    assert "`rackstream run deploy`" in output.getvalue()
+    assert "`rackstream platform deploy" in output.getvalue()
 
 
 def test_verb__fault_of_ours__keeps_its_trace(
@@ -415,7 +417,7 @@ def test_verb__fault_of_ours__keeps_its_trace(
     def fail(*_: object) -> None:
         raise ZeroDivisionError
 
-    monkeypatch.setattr(views, "read_clusters", fail)
+    monkeypatch.setattr(BlockReader, "clusters", fail)
 
     with pytest.raises(ZeroDivisionError):
         shown("clusters")

@@ -8,11 +8,12 @@ import pytest
 from ape.api import AccountAPI
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.cli.console import revenue_audit, statements
+from rackstream.cli.console import statements
 from rackstream.deployment.record import Record
 from rackstream.errors import EventsUnavailable
 from rackstream.features.payments.reader import find_stuck, trace_payment
 from rackstream.types import Address
+from tests.support.recorded_income import read_hours
 from tests.support.revenue import Books
 
 # An event that the node does not have.
@@ -30,8 +31,10 @@ def test_queries__node_without_the_first_event__refused_by_name(
     monkeypatch.setattr(Deployment, "origin", MISSING)
     for query in (
         lambda: record.read(lambda platform: find_stuck(platform, books.cluster_id)),
-        lambda: revenue_audit.read_hours(record, books.cluster_id),
-        lambda: statements.read(record, Address(str(holder.address)), 2026, "UTC"),
+        lambda: read_hours(record, books.cluster_id),
+        lambda: record.read(
+            lambda platform: statements.read(platform, Address(holder.address), 2026, "UTC")
+        ),
         lambda: record.read(lambda platform: trace_payment(platform, proven)),
     ):
         with pytest.raises(EventsUnavailable):

@@ -12,17 +12,16 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.chain.views import ClusterStatus, IncomeKind
+from rackstream.chain.views import ClusterStatus
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
-from rackstream.domain.signing.codec import to_address
+from rackstream.domain.signing.codec import reference_of, to_address
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
+from rackstream.errors import DeploymentError, UnknownCluster
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.shares.contract import WHOLE
 from rackstream.operations import clusters, income
 from rackstream.types import Address, ClusterId
-from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch, default_spec
+from tests.support.scenario import EPOCH_SECONDS, SHARE, Scenario, current_epoch, default_spec
 
 CLUSTER = ClusterFile("Rackstream Node 1", "RACK1", None, 1_000 * SHARE, default_spec(), None)
 
@@ -264,134 +263,6 @@ def test_go_live__twice__is_done_once(system: System, live: int, issuer: Account
     assert ClusterStatus(system.registry.cluster(live).status) is ClusterStatus.LIVE
 
 
-def test_pay__same_reference_again__sends_nothing(
-    record: Record, system: System, life: Scenario, live: int, customer: AccountAPI
-) -> None:
-    life.give_usd(customer, 100 * USD)
-    invoice = income.reference_of("invoice 7")
-
-    def pay(reference: bytes) -> object:
-        return income.pay(record, system, live, 30 * USD, IncomeKind.LEASE, reference, customer)
-
-    assert pay(invoice) is not None
-    assert pay(invoice) is None
-    assert pay(income.reference_of("invoice 8")) is not None
-    # No reference names nothing, so it is never the same payment.
-    assert pay(bytes(32)) is not None
-
-    assert system.waterfall.state(live).received == 90 * USD
-    assert system.stablecoin.balanceOf(customer) == 10 * USD
-
-
-def test_pay__more_than_is_held__is_refused_before_anything_is_sent(
-    record: Record, system: System, live: int, customer: AccountAPI
-) -> None:
-    before = _heads()
-
-    with pytest.raises(DeploymentError, match=r"has \$0\.000000, the payment needs \$0\.000001"):
-        income.pay(record, system, live, 1, IncomeKind.OTHER, bytes(32), customer)
-
-    assert _heads() == before
-
-
-def test_distribute_and_claim__income__goes_to_the_holder(
-    record: Record,
-    system: System,
-    life: Scenario,
-    share: ContractInstance,
-    live: int,
-    customer: AccountAPI,
-    holder: AccountAPI,
-    keeper: AccountAPI,
-) -> None:
-    life.give_usd(customer, 100 * USD)
-    income.pay(record, system, live, 100 * USD, IncomeKind.LEASE, bytes(32), customer)
-
-    split = income.distribute(system, live, keeper)
-
-    assert (split.reserveUsd6, split.holdersUsd6, split.shortfallUsd6) == (10 * USD, 90 * USD, 0)
-    chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
-    # A holder is left with less than one unit.
-    assert income.claim(share, holder.address, keeper) == 90 * USD - 1
-    assert income.claim(share, holder.address, keeper) == 0
-    assert income.claim(share, keeper.address, keeper) == 0
-    assert system.stablecoin.balanceOf(holder) == 90 * USD - 1
-
-
-def test_claim__by_the_owner_themselves__is_paid(
-    record: Record,
-    system: System,
-    life: Scenario,
-    share: ContractInstance,
-    live: int,
-    customer: AccountAPI,
-    holder: AccountAPI,
-) -> None:
-    life.give_usd(customer, 10 * USD)
-    income.pay(record, system, live, 10 * USD, IncomeKind.LEASE, bytes(32), customer)
-    income.distribute(system, live, customer)
-    chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
-
-    assert income.claim(share, holder.address, holder) == 9 * USD - 1
-
-
-@pytest.fixture
-def both(
-    record: Record,
-    system: System,
-    life: Scenario,
-    live: int,
-    customer: AccountAPI,
-    holder: AccountAPI,
-) -> tuple[int, int]:
-    """Two Live clusters that have streamed $9 and $18 to `holder`, who has all their shares."""
-    other, _ = life.live_cluster([holder], [SHARE])
-    life.give_usd(customer, 30 * USD)
-    for cluster_id, amount in ((live, 10 * USD), (other, 20 * USD)):
-        income.pay(record, system, cluster_id, amount, IncomeKind.LEASE, bytes(32), customer)
-        income.distribute(system, cluster_id, customer)
-    chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
-    return live, other
-
-
-def test_claim_many__two_clusters__are_paid_in_one_transaction(
-    system: System, both: tuple[int, int], holder: AccountAPI, keeper: AccountAPI
-) -> None:
-    first, second = both
-    before = _heads()
-
-    assert income.claim_many(system, both, holder.address, keeper) == [
-        income.Claim(first, holder.address, 9 * USD - 1),
-        income.Claim(second, holder.address, 18 * USD - 1),
-    ]
-
-    assert _heads() == before + 1
-    assert income.claim_many(system, both, holder.address, keeper) == []
-    assert income.claim_many(system, both, keeper.address, keeper) == []
-    assert _heads() == before + 1
-
-
-def test_claim_many__one_that_cannot_pay__is_said_after_all_others_are_paid(
-    system: System,
-    both: tuple[int, int],
-    issuer: AccountAPI,
-    holder: AccountAPI,
-    transfer_agent: AccountAPI,
-    keeper: AccountAPI,
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    first, _ = both
-    clusters.appoint(system, roles.TRANSFER_AGENT, first, transfer_agent.address, issuer)
-    system.enforcement.freeze(first, holder, WHOLE, b"\x0d" * 32, sender=transfer_agent)
-    monkeypatch.setattr(income, "CLAIMS_AT_ONCE", 1)
-    words = f"cluster {first} could not pay {holder.address}: ClusterShare_IncomeFrozen"
-
-    with pytest.raises(income.ClaimRefused, match=words):
-        income.claim_many(system, both, holder.address, keeper)
-
-    assert system.stablecoin.balanceOf(holder) == 18 * USD - 1
-
-
 def test_clusters_with_shares__proposed_one__is_left_out(
     system: System, life: Scenario, registration: clusters.Registration
 ) -> None:
@@ -401,63 +272,6 @@ def test_clusters_with_shares__proposed_one__is_left_out(
 
     assert registration.cluster_id in found
     assert proposed not in found
-
-
-def test_withdraw_operating_cost__nothing_final__sends_nothing(
-    system: System, live: int, operator: AccountAPI
-) -> None:
-    before = _heads()
-
-    assert income.withdraw_operating_cost(system, live, operator.address, operator) == 0
-
-    assert _heads() == before
-
-
-def test_withdraw_operating_cost__lapsed_epochs__pay_the_contracted_rate(
-    record: Record,
-    system: System,
-    life: Scenario,
-    live: int,
-    customer: AccountAPI,
-    operator: AccountAPI,
-) -> None:
-    first = int(system.registry.cluster(live).firstEpoch)
-    life.give_usd(customer, 1_000 * USD)
-    income.pay(record, system, live, 1_000 * USD, IncomeKind.LEASE, bytes(32), customer)
-    # Two epochs whose grace is over without a report: their energy lapses, the rate does not.
-    chain.mine(timestamp=(first + 2) * 3_600 + 86_400)
-    income.distribute(system, live, customer)
-
-    paid = income.withdraw_operating_cost(system, live, operator.address, operator)
-
-    assert paid == 2 * 8 * 250_000
-    assert system.stablecoin.balanceOf(operator) == paid
-    assert income.withdraw_operating_cost(system, live, operator.address, operator) == 0
-
-
-def test_daily_cost__eight_gpus__is_their_maximum(system: System, live: int) -> None:
-    # 8 GPUs × 24 h × (0.7 kW × PUE 1.3 × $0.0929 + $0.25)
-    assert income.daily_cost(system, live) == 64_240_000
-
-
-def test_holders_part__not_live__is_refused_with_the_contracts_error(
-    system: System, life: Scenario
-) -> None:
-    with pytest.raises(ContractReverted, match="Waterfall_NotEarning"):
-        income.holders_part(system, life.register_cluster())
-
-
-def test_holders_part__prepaid_lease__is_all_but_the_cost_so_far(
-    record: Record, system: System, life: Scenario, live: int, customer: AccountAPI
-) -> None:
-    life.give_usd(customer, 1_000 * USD)
-    income.pay(record, system, live, 1_000 * USD, IncomeKind.LEASE, bytes(32), customer)
-    before = _heads()
-
-    expected = income.holders_part(system, live)
-
-    assert _heads() == before
-    assert expected == income.distribute(system, live, customer).holdersUsd6 == 900 * USD
 
 
 def test_apply_spec__changed_specification__counts_from_its_epoch(
@@ -478,9 +292,9 @@ def test_apply_spec__changed_specification__counts_from_its_epoch(
 
 
 def test_reference_of__text_and_hex__are_words() -> None:
-    assert income.reference_of("inv-1") == b"inv-1" + bytes(27)
-    assert income.reference_of("0x" + "07" * 32) == b"\x07" * 32
-    assert income.reference_of("") == bytes(32)
+    assert reference_of("inv-1") == b"inv-1" + bytes(27)
+    assert reference_of("0x" + "07" * 32) == b"\x07" * 32
+    assert reference_of("") == bytes(32)
 
 
 @pytest.mark.parametrize(
@@ -493,7 +307,7 @@ def test_reference_of__text_and_hex__are_words() -> None:
 )
 def test_reference_of__what_does_not_fit__is_refused(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
-        income.reference_of(text)
+        reference_of(text)
 
 
 def test_record__share_of_the_registered_cluster__verifies(

@@ -14,15 +14,16 @@ from rich.console import Console
 
 from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.chain.client import ChainClient
-from rackstream.cli.console import revenue_audit
 from rackstream.deployment.network import query_chain
 from rackstream.deployment.record import Record
 from rackstream.domain.revenue.revenue_audit import AuditedHour, Relation
 from rackstream.errors import Oversized, UnknownCluster
+from rackstream.features.income.tables import quality_table
 from rackstream.types import Address, ClusterId, Epoch
 from tests.support.oracle import Figures
 from tests.support.payments import FOREVER, ROOT
 from tests.support.receipts import Counter
+from tests.support.recorded_income import read_hours
 from tests.support.revenue import Books
 from tests.support.scenario import EPOCH_SECONDS, USD, current_epoch, travel_to_epoch
 
@@ -30,9 +31,7 @@ WHY = b"\x44" * 32
 
 
 def hour_of(record: Record, books: Books, epoch: int) -> AuditedHour:
-    (hour,) = [
-        one for one in revenue_audit.read_hours(record, books.cluster_id) if one.epoch == epoch
-    ]
+    (hour,) = [one for one in read_hours(record, books.cluster_id) if one.epoch == epoch]
     return hour
 
 
@@ -43,7 +42,7 @@ def test_read_hours__measured__tell_what_was_busy_and_not_billed(
     chain.pending_timestamp = books.start + EPOCH_SECONDS
     books.group.post(books.group.report(books.first_epoch, figures))
 
-    running, measured, *_ = revenue_audit.read_hours(record, books.cluster_id)
+    running, measured, *_ = read_hours(record, books.cluster_id)
 
     assert measured.epoch == books.first_epoch
     assert (measured.busy_gpu_seconds, measured.leaked_gpu_seconds) == (2_500, 700)
@@ -135,16 +134,14 @@ def test_read_hours__another_clusters_part_of_a_voucher__is_not_counted(
     hour = hour_of(record, books, epoch)
 
     assert (hour.paid_usd6, hour.related_usd6) == (4 * USD, 4 * USD)
-    (theirs, *_) = revenue_audit.read_hours(record, other, 1)
+    (theirs, *_) = read_hours(record, other, 1)
     assert (theirs.paid_usd6, theirs.related_usd6) == (5 * USD, 0)
 
 
 def test_table__of_the_hours__has_their_sums(record: Record, books: Books, charged: Any) -> None:
     charged(2 * USD)
     output = Console(width=200, record=True)
-    output.print(
-        revenue_audit.table(books.cluster_id, revenue_audit.read_hours(record, books.cluster_id, 2))
-    )
+    output.print(quality_table(books.cluster_id, read_hours(record, books.cluster_id, 2)))
     shown = output.export_text()
     assert shown.count("$2.00") == 2
     assert "not final" in shown
@@ -154,13 +151,13 @@ def test_table__of_the_hours__has_their_sums(record: Record, books: Books, charg
 def test_table__paid_but_no_billable_time__says_that_it_is_unknown() -> None:
     output = Console(width=200, record=True)
     hour = AuditedHour(Epoch(499_336), 3_600, 0, 5 * USD, 0, 0)
-    output.print(revenue_audit.table(1, [hour]))
+    output.print(quality_table(1, [hour]))
     unbilled = output.export_text()
     assert "it is not known which busy time was paid for" in unbilled
     assert "1.00 GPU-h" in unbilled
     assert "0.00 GPU-h" not in unbilled
 
-    output.print(revenue_audit.table(1, [replace(hour, paid_usd6=0)]))
+    output.print(quality_table(1, [replace(hour, paid_usd6=0)]))
     assert "0.00 GPU-h" in output.export_text()
 
 
@@ -169,7 +166,7 @@ def test_read_hours__as_many_as_asked__the_newest_first_and_none_before_the_clus
     record: Record, books: Books, asked: int, told: int
 ) -> None:
     travel_to_epoch(books.first_epoch + 3)
-    found = revenue_audit.read_hours(record, books.cluster_id, asked)
+    found = read_hours(record, books.cluster_id, asked)
     newest = books.first_epoch + 3
     assert [hour.epoch for hour in found] == [newest - back for back in range(told)]
 
@@ -179,10 +176,10 @@ def test_read_hours__paid_before_the_first_epoch__is_told(
 ) -> None:
     cluster_id, _ = books.scenario.live_cluster([holder], [10**6])
     first = int(record.system().registry.epochRange(cluster_id).firstEpoch)
-    assert [hour.epoch for hour in revenue_audit.read_hours(record, cluster_id)] == [first - 1]
+    assert [hour.epoch for hour in read_hours(record, cluster_id)] == [first - 1]
     replace(books, cluster_id=cluster_id).receive(5 * USD)
     travel_to_epoch(first + 1)
-    found = revenue_audit.read_hours(record, cluster_id)
+    found = read_hours(record, cluster_id)
     assert [hour.epoch for hour in found] == [first + 1, first, first - 1]
     assert [hour.paid_usd6 for hour in found] == [0, 0, 5 * USD]
 
@@ -213,7 +210,7 @@ def test_read_hours__no_such_cluster__says_so(
     record: Record, books: Books, cluster_id: int
 ) -> None:
     with pytest.raises(UnknownCluster, match=f"cluster {cluster_id} is not known"):
-        revenue_audit.read_hours(record, cluster_id)
+        read_hours(record, cluster_id)
 
 
 def bounded(record: Record, books: Books, **limits: int) -> list[AuditedHour]:

@@ -13,12 +13,12 @@ from rackstream.audit.payers import PayersReader
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
-from rackstream.cli.console import revenue_audit
 from rackstream.deployment.network import query_chain
 from rackstream.deployment.record import Record
 from rackstream.errors import ChainUnavailable
 from rackstream.types import Address, ClusterId
 from tests.support.payments import FEE_NOTICE
+from tests.support.recorded_income import read_hours
 from tests.support.revenue import Books
 from tests.support.scenario import USD, current_epoch
 from tests.support.x402_receipts import X402Receipts
@@ -35,7 +35,7 @@ class Related:
     cluster_id: int
 
     def __call__(self) -> tuple[int, int, int]:
-        hour = revenue_audit.read_hours(self.record, self.cluster_id, 1)[0]
+        hour = read_hours(self.record, self.cluster_id, 1)[0]
         return hour.paid_usd6, hour.related_usd6, hour.unknown_usd6
 
 

@@ -16,7 +16,6 @@ from rackstream.chain.contract_releases import load
 from rackstream.chain.deployments import MARKET, ContractRecord
 from rackstream.chain.platform import Platform
 from rackstream.chain.roles import REPLACEMENT_ROLE
-from rackstream.chain.views import IncomeKind
 from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import roll_out
@@ -25,11 +24,12 @@ from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.leases.reader.book import read_book
-from rackstream.operations import income
 from tests.support.borrowing import offer_and_borrow
+from tests.support.commands import Terminal
 from tests.support.market_tour import tour_market
 from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import HARD_CAP
+from tests.support.recorded_income import pay_and_distribute
 from tests.support.scenario import SHARE, USD, Scenario, default_spec
 from tests.support.versions import installed, with_other_comments, without
 
@@ -68,8 +68,7 @@ def old(
         life.issue(system.share_at(record.deployment.share_of(cluster_id)), [holder], [10 * SHARE])
         record.send(issuer, cluster_plans.go_live, cluster_id)
         life.give_usd(customer, 100 * USD)
-        income.pay(record, system, cluster_id, 100 * USD, IncomeKind.LEASE, bytes(32), customer)
-        income.distribute(system, cluster_id, customer)
+        pay_and_distribute(record, cluster_id, 100 * USD, customer)
         chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
     return Old(record, cluster_id)
 
@@ -165,9 +164,9 @@ def test_claim_many__older_deployment__is_paid(
 ) -> None:
     system = Record(copied).system()
 
-    (paid,) = income.claim_many(system, [old.cluster_id], holder.address, keeper)
+    (paid,) = Terminal(copied).json(f"income claim --owner {holder.address}", keeper)["claims"]
 
-    assert paid.amount_usd6 == system.stablecoin.balanceOf(holder) == 90 * USD - 1
+    assert int(paid["amountUsd6"]) == system.stablecoin.balanceOf(holder) == 90 * USD - 1
 
 
 @pytest.mark.parametrize("recorded", [0, 1, 7])

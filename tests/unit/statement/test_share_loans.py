@@ -7,6 +7,7 @@ import io
 from collections import Counter
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 from ape import chain
@@ -56,7 +57,10 @@ def this_year() -> int:
 def read(place: Marketplace, account: AccountAPI) -> list[IncomeStatement]:
     """Of this year and the last one, in case one ended within the test."""
     years = this_year() - 1, this_year()
-    return [statements.read(place.record, account.address, year, "UTC") for year in years]
+    return [
+        place.record.read(partial(statements.read, owner=account.address, year=year, zone="UTC"))
+        for year in years
+    ]
 
 
 def by_kind(payments: Iterable[Payout]) -> Counter[PaymentKind]:

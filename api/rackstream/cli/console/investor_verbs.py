@@ -105,7 +105,8 @@ class InvestorConsole:
 
         `file` ends in .xlsx, .csv or .json. Days begin at midnight of `zone`.
         """
-        self._call(statements.show, owner=address_of(who), year=year, zone=zone, file=file)
+        path = None if file is None else Path(file).expanduser()
+        self._call(statements.show, owner=address_of(who), year=year, zone=zone, path=path)
 
     def sweep(self, cluster_id: int, who: object = None) -> None:
         """Forward a cluster's stuck payments to it. Anybody can do this.

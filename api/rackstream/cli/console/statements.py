@@ -26,8 +26,7 @@ async def read(platform: Platform, owner: Address, year: int, zone: str) -> Inco
     return await reader.read(owner, Year(year, parse_zone(zone)))
 
 
-async def _show(run: Run, owner: Address, year: int, zone: str, file: str | Path | None) -> None:
-    path = None if file is None else Path(file).expanduser()
+async def _show(run: Run, owner: Address, year: int, zone: str, path: Path | None) -> None:
     kind = None if path is None else kind_of(path)
     statement = await read(run.platform, owner, year, zone)
     run.show(statement, table(statement))

@@ -12,7 +12,7 @@ from rackstream.features.share_loans.reader.positions import FundedLoanOffer, Lo
 from rackstream.features.share_loans.reader.share_value import ShareValue
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import price, shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import money, numbers, table_of
 
 ENTRIES_SHOWN: Final = 30
 

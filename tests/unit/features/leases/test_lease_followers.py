@@ -11,7 +11,6 @@ from ape import chain
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
-from rackstream.cli.console.revenue_audit import read_hours
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.signing.signatures import Signer
@@ -24,6 +23,7 @@ from rackstream.gateway.inference.lease_monitor import DRAIN_SECONDS, LeaseMonit
 from tests.support.gpu_leases import NOAH, answer_of
 from tests.support.isolation import restored_chain
 from tests.support.keeper import send_tasks, task_context
+from tests.support.recorded_income import read_hours
 from tests.support.scenario import USD, travel_to_epoch
 from tests.support.versions import without_market
 from tests.unit.gateway.test_fleet import fleet, order, served_model

@@ -1,0 +1,33 @@
+"""A distribution does more work once an hour has ended, which its gas estimate cannot know."""
+
+import pytest
+from ape import chain
+
+from rackstream.chain.client import ChainClient
+from rackstream.features.income.plans.waterfall import plan_distribution
+from tests.support.scenario import EPOCH_SECONDS, USD
+
+
+@pytest.mark.parametrize("hour", [1, 4, 25, 28])
+def test_distribute__hour_ends_between_estimate_and_mining__has_enough_gas(
+    record, books, keeper, monkeypatch, hour
+):
+    """From the 25th hour on, an unreported hour lapses. Its escrow then starts a stream to the
+    holders, where the estimate saw nothing to move."""
+    end = books.start + hour * EPOCH_SECONDS
+    books.receive(100 * USD, at=end - 120)
+    books.distribute()
+    estimate = ChainClient.estimate
+
+    async def estimate_then_end_the_hour(client, transaction):
+        gas = await estimate(client, transaction)
+        chain.mine(timestamp=end + 1)
+        print("\nR", hour, gas, await estimate(client, transaction))
+        return gas
+
+    monkeypatch.setattr(ChainClient, "estimate", estimate_then_end_the_hour)
+
+    sent = record.send(keeper, plan_distribution, books.cluster_id)
+
+    assert chain.blocks[sent.receipt.block_number].timestamp > end
+    assert books.state.undistributed == 0

@@ -1,0 +1,239 @@
+"""`rackstream income`, a cluster's reserve and proceeds, and their old spellings."""
+
+import json
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.features.income.reader import daily_cost
+from tests.support.scenario import EPOCH_SECONDS, SHARE, USD, Scenario, current_epoch
+
+WHOLE = 2**64 - 1
+
+
+@pytest.fixture(scope="module")
+def life(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
+    return Scenario(record.system(), deployer, registrar, kyc_provider, issuer, operator, trustee)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shares(life, holder, other_holder, customer):
+    """Cluster 1 is `holder`'s, cluster 2 is held 3 to 1, and cluster 3 has no share yet."""
+    # Well before the first measured hour, so that there is no running cost.
+    chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
+    _, first = life.live_cluster([holder], [10 * SHARE])
+    _, second = life.live_cluster([holder, other_holder], [3 * SHARE, SHARE])
+    life.register_cluster()
+    life.give_usd(customer, 1_000 * USD)
+    return first, second
+
+
+@pytest.fixture
+def stream(life, customer):
+    """Streams $9 to the holders of cluster 1, and $18 to those of cluster 2."""
+
+    def run():
+        for cluster_id in (1, 2):
+            waterfall, usd6 = life.system.waterfall, cluster_id * 10 * USD
+            life.system.stablecoin.approve(waterfall, usd6, sender=customer)
+            waterfall.receiveIncome(cluster_id, usd6, 0, bytes(32), sender=customer)
+            waterfall.distribute(cluster_id, sender=customer)
+        # Without a block: the income is there only at the pending one.
+        chain.pending_timestamp += 2 * 86_400
+
+    return run
+
+
+def balance(life, account):
+    return life.system.stablecoin.balanceOf(account)
+
+
+def unsent(terminal, line, account=None):
+    height = chain.blocks.height
+    text = terminal.ok(line, account)
+    assert chain.blocks.height == height
+    return text
+
+
+def test_pay__same_reference_again__sends_nothing(terminal, life, customer):
+    pay = "income pay 1 --dollars 30 --kind lease"
+
+    first = terminal.run(f"{pay} --ref 'invoice 7'", customer)
+    assert first.stdout.count("$30.00 paid to cluster 1, transaction 0x") == 1
+    assert "running cost is up to $64.24 a day" in first.stderr
+    assert "nothing sent" in unsent(terminal, f"{pay} --ref 'invoice 7'", customer)
+    terminal.old("pay --cluster 1 --dollars 30 --ref 'invoice 8'", customer)
+    for _ in range(2):
+        terminal.ok(pay, customer)
+
+    assert life.system.waterfall.state(1).received == 120 * USD
+    assert balance(life, customer) == 880 * USD
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        ("income pay 1 --dollars 1000.000001", "has $1,000.00, and this needs $1,000.000001"),
+        ("income pay 3 --dollars 1", "Cluster 3 has not gone live"),
+        ("income pay 9 --dollars 1", "cluster 9 is not known"),
+        ("income distribute 3 --dry-run", "Cluster 3 has not gone live"),
+        ("income claim --cluster 3", "cluster 3 has no share yet"),
+        ("cluster deposit-proceeds 1 --dollars 1 --kind sale --reference a", "is not retired"),
+        ("cluster deposit-proceeds 1 --dollars 1001 --kind sale --reference a", "has $1,000.00"),
+    ],
+)
+def test_verb__would_fail__is_refused_before_anything_is_sent(terminal, customer, line, words):
+    assert words in terminal.refused(line, customer)
+
+
+def test_daily_cost__eight_gpus__is_their_maximum(record):
+    # 8 GPUs × 24 h × (0.7 kW × PUE 1.3 × $0.0929 + $0.25)
+    assert record.read(lambda platform: daily_cost(platform, 1)) == 64_240_000
+
+
+def test_distribute__prepaid_lease__gives_the_holders_what_was_announced(terminal, customer):
+    terminal.ok("income pay 1 --dollars 1000 --kind lease", customer)
+    height = chain.blocks.height
+
+    terms = terminal.json("income distribute 1 --dry-run")["terms"]
+    assert terminal.old("distribute --cluster 1 --dry-run").stdout.splitlines() == terms
+    assert (terms[0], chain.blocks.height) == ("holders would get $900.00", height)
+
+    split = terminal.json("income distribute 1")
+    amounts = [int(split[f"{name}Usd6"]) for name in ("reserve", "holders", "shortfall")]
+    assert amounts == [100 * USD, 900 * USD, 0]
+    assert "holders   $0.00\n" in terminal.old("distribute --cluster 1").stdout
+
+
+def test_claim__two_clusters__are_paid_in_one_transaction(terminal, life, stream, holder, keeper):
+    stream()
+
+    document = terminal.json(f"income claim --owner {holder.address}", keeper)
+
+    # A holder is left with less than one unit.
+    assert document["claims"] == [
+        {"clusterId": 1, "payee": holder.address, "amountUsd6": str(9 * USD - 1)},
+        {"clusterId": 2, "payee": holder.address, "amountUsd6": str(13_500_000 - 1)},
+    ]
+    assert (len(document["steps"]), balance(life, holder)) == (1, 22_500_000 - 2)
+    for account in (holder, keeper):
+        assert "has no income to claim" in unsent(terminal, "income claim", account)
+
+
+def test_claim__more_clusters_than_fit_in_one_transaction__are_all_paid(
+    terminal, life, stream, holder, monkeypatch
+):
+    stream()
+    monkeypatch.setattr("rackstream.features.income.plans.claims.MAX_CLAIMS", 1)
+
+    assert len(terminal.json("income claim", holder)["steps"]) == 2
+    assert balance(life, holder) == 22_500_000 - 2
+
+
+def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream, holder):
+    stream()
+
+    result = terminal.old("claim --cluster 1 --cluster 1", holder, answer="n")
+
+    assert result.stdout == f"cluster 1: $8.999999 paid to {holder.address}\n"
+
+
+def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
+    terminal, life, shares, stream, holder, issuer, transfer_agent
+):
+    stream()
+    role = roles.over(roles.TRANSFER_AGENT, 1)
+    life.system.authority.grantRole(role, transfer_agent, 0, sender=issuer)
+    life.system.enforcement.freeze(1, holder, WHOLE, b"\x0d" * 32, sender=transfer_agent)
+
+    result = terminal.run("income claim", holder)
+
+    assert result.exit_code == 1
+    assert "Error: Cluster 1 cannot pay now." in result.stderr
+    assert balance(life, holder) == 13_500_000 - 1
+    assert "all frozen" in terminal.ok("portfolio view", holder)
+
+
+def test_claim__assigned_income__goes_to_its_payee(
+    terminal, life, shares, stream, holder, admin, relayer, keeper
+):
+    life.system.authority.grantRole(roles.ENCUMBRANCER_ROLE, relayer, 0, sender=admin)
+    shares[0].encumber(relayer, 8 * SHARE, sender=holder)
+    shares[0].assignIncome(relayer, 5 * SHARE, keeper, sender=holder)
+    line = f"income claim --owner {holder.address} --assigned-to {keeper.address}"
+    assert "has no income to claim" in unsent(terminal, line)
+    stream()
+
+    assert f"cluster 1: $4.499999 paid to {keeper.address}" in terminal.ok(line)
+
+    assert balance(life, keeper) == 4_500_000 - 1
+    assert "has no income to claim" in unsent(terminal, line)
+
+
+def test_withdraw_costs__lapsed_hours__pay_the_contracted_rate(terminal, life, customer, operator):
+    nothing = "there is no final cost to withdraw yet\n"
+    assert unsent(terminal, "income withdraw-costs 1", operator) == nothing
+    terminal.ok("income pay 1 --dollars 1000", customer)
+    # Two hours whose grace is over without a report: their energy lapses, the rate does not.
+    chain.mine(timestamp=(life.system.registry.cluster(1).firstEpoch + 2) * 3_600 + 86_400)
+    terminal.ok("income distribute 1")
+
+    paid = terminal.json("income withdraw-costs 1", operator)["amountUsd6"]
+
+    assert int(paid) == balance(life, operator) == 2 * 8 * 250_000
+    assert terminal.old("withdraw_operating_cost --cluster 1", operator).stdout == nothing
+
+
+def test_draw_reserve__same_document_again__pays_once(terminal, life, stream, trustee, keeper):
+    stream()
+    options = f"--dollars 0.25 --payee {keeper.address} --reference inv"
+
+    assert terminal.json(f"cluster draw-reserve 1 {options}", trustee)["reserveUsd6"] == "750000"
+    again = terminal.old(f"draw_reserve --cluster 1 {options} --yes", trustee)
+
+    assert again.stdout.startswith("nothing sent: 0x")
+    assert balance(life, keeper) == 250_000
+    assert terminal.old("draw_reserve --cluster 1").stdout == "reserve of cluster 1: $0.75\n"
+    assert terminal.old("draw_reserve --cluster 1 --dollars 1").exit_code == 2
+    too_much = f"cluster draw-reserve 1 {options} --dollars 1"
+    assert "the reserve holds only $0.75" in terminal.refused(too_much, trustee)
+
+
+def test_deposit_proceeds__sale_and_insurance__reach_the_final_holders(
+    terminal, life, issuer, customer, holder, other_holder, attacker
+):
+    life.system.registry.retire(2, sender=issuer)
+    options = "--dollars 40 --kind sale --reference contract-7"
+
+    terminal.ok(f"cluster deposit-proceeds 2 {options}", customer)
+    assert "--again" in terminal.refused(f"cluster deposit-proceeds 2 {options}", customer)
+    terminal.old(f"deposit_proceeds --cluster 2 {options}", customer)
+    terminal.ok("cluster deposit-proceeds 2 --dollars 20 --kind insurance --reference a", customer)
+
+    claim = f"income claim-proceeds 2 --owner {holder.address}"
+    assert terminal.json(claim, attacker)["amountUsd6"] == str(75 * USD)
+    assert terminal.old("claim_capital --cluster 2", other_holder).stdout.startswith("$25.00 of")
+    for line in (claim, "income claim-proceeds 2"):
+        assert "has no proceeds to claim" in unsent(terminal, line, attacker)
+    assert balance(life, holder) == 75 * USD
+
+
+def test_reading_verbs__json__have_the_schema_of_the_rest_api(terminal, stream, holder):
+    stream()
+    assert "$22.49" in terminal.ok("portfolio view", holder), "also on a quiet chain"
+    chain.mine()
+
+    listed = terminal.json("cluster list")["clusters"]
+    viewed = terminal.json("cluster view 2")
+    portfolio = terminal.json(f"portfolio view {holder.address}")
+    quality = terminal.json("cluster quality 1 --hours 100")
+
+    assert [cluster["status"] for cluster in listed] == ["live", "live", "proposed"]
+    assert viewed["supplyUnits"] == str(4 * SHARE)
+    assert viewed["waterfall"]["holders"]["assignedUsd6"] == str(18 * USD)
+    assert portfolio["claimableUsd6"] == str(22_500_000 - 2)
+    assert sum(int(hour["paidUsd6"]) for hour in quality) == 10 * USD
+    assert json.loads(terminal.old("quality --cluster 1 --hours 100 --json").stdout) == quality
+    assert "Quality of cluster 1" in terminal.old("quality --cluster 1").stdout
+    assert terminal.json("cluster uptime 1")["hours"] == terminal.json("cluster inference 1") == []
