@@ -34,6 +34,9 @@ class Step:
     is_recorded: bool = False
     """The contract that it creates belongs in the deployment record."""
 
+    spare_gas: int = 0
+    """Added to a signer's gas limit, for work that time alone can add before the step is mined."""
+
 
 @dataclass(frozen=True, slots=True)
 class Plan:

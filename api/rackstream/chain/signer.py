@@ -67,7 +67,8 @@ class Signer:
         if step.to is not None:
             call["to"] = step.to
         try:
-            tx_hash = await self._submit(client, step, with_margin(await client.estimate(call)))
+            gas_limit = with_margin(await client.estimate(call)) + step.spare_gas
+            tx_hash = await self._submit(client, step, gas_limit)
         except NodeRefused as refusal:
             if refusal_of(refusal.reason) is not Refusal.INSUFFICIENT_FUNDS and (
                 await client.balance_of(self.address)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Final
+
 from rackstream.chain.contracts import CapitalProceeds, Contract
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
@@ -9,6 +12,10 @@ from rackstream.chain.views import IncomeKind, ProceedsKind
 from rackstream.features.income.reader import daily_cost, holders_part
 from rackstream.formatting import price
 from rackstream.types import Address
+
+_SPARE_GAS: Final = 200_000
+"""When an hour ends, its escrow can be released. A distribution that had nothing to move then funds
+a stream, which more than doubles its gas."""
 
 
 async def plan_payment(
@@ -47,7 +54,7 @@ async def plan_distribution(platform: Platform, sender: Address, cluster_id: int
     """Split a cluster's income between operator, lenders, reserve and holders."""
     text = f"Distribute the income of cluster {cluster_id}."
     return Plan.of(
-        platform.waterfall.step("distribute", cluster_id, text=text),
+        replace(platform.waterfall.step("distribute", cluster_id, text=text), spare_gas=_SPARE_GAS),
         terms=await distribution_terms(platform, cluster_id),
     )
 
