@@ -28,7 +28,6 @@ from rackstream.cli.console.wallets import account_of, address_of, sender_for
 from rackstream.errors import UnknownCluster
 from rackstream.features.income import commands as income
 from rackstream.features.payments.commands import payments
-from rackstream.features.shares.contract import WHOLE
 from rackstream.kit.cli.ape_bridge import call_verb
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import Verb
@@ -36,7 +35,6 @@ from rackstream.kit.cli.tables import (
     standard_output,
     table_of,
 )
-from rackstream.operations.command_line import open_record
 
 DEPLOYMENTS_VARIABLE = "RACKSTREAM_DEPLOYMENTS_DIR"
 
