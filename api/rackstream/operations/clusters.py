@@ -6,7 +6,6 @@ done. They return what they did, and pass on the contracts' errors.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -14,14 +13,12 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.chain.deployments import SHARE
 from rackstream.chain.views import ClusterStatus
 from rackstream.deployment.network import simulate
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
 from rackstream.errors import ContractReverted, DeploymentError, UnknownCluster
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.formatting import shares
 from rackstream.operations.events import newest_first
 
 ZERO_ADDRESS = "0x0000000000000000000000000000000000000000"
@@ -159,51 +156,6 @@ def appoint(system: System, power: int, cluster_id: int, who: str, appointer: Ac
         return False
     system.authority.grantRole(role, who, 0, sender=appointer)
     return True
-
-
-def issued_so_far(record: Record, share: ContractInstance, cluster_id: int) -> dict[str, int]:
-    """All shares that were ever issued, by wallet, in the smallest unit."""
-    issued: dict[str, int] = {}
-    for event in newest_first(
-        SHARE,
-        share.address,
-        ["Transfer"],
-        from_block=record.deployment.shares[cluster_id].block,
-        first_indexed=ZERO_ADDRESS,
-    ):
-        wallet = event.fields["to"]
-        issued[wallet] = issued.get(wallet, 0) + event.fields["value"]
-    return issued
-
-
-def issue_shares(
-    record: Record,
-    system: System,
-    cluster_id: int,
-    allocations: Mapping[str, int],
-    issuer: AccountAPI,
-) -> dict[str, int]:
-    """Issue the shares that are missing to reach each wallet's allocation; returns them by wallet.
-
-    Allocations are totals, so the same list can be used again, also extended or with higher
-    numbers. An allocation below what a wallet already received is an error, because issued shares
-    cannot be taken back.
-    """
-    share = share_of(system, cluster_id)
-    issued = issued_so_far(record, share, cluster_id)
-    missing: dict[str, int] = {}
-    for wallet, allocation in allocations.items():
-        already = issued.get(wallet, 0)
-        if already > allocation:
-            raise DeploymentError(
-                f"{wallet} already received {shares(already)} shares of cluster {cluster_id},"
-                f" more than its allocation of {shares(allocation)}: allocations are totals"
-            )
-        if already < allocation:
-            missing[wallet] = allocation - already
-    if missing:
-        share.issue(list(missing), list(missing.values()), sender=issuer)
-    return missing
 
 
 def go_live(system: System, cluster_id: int, issuer: AccountAPI) -> bool:

@@ -19,6 +19,7 @@ from rackstream.domain.signing.codec import reference_of, to_address
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import DeploymentError, UnknownCluster
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.shares.plans import issue
 from rackstream.operations import clusters, income
 from rackstream.types import Address, ClusterId
 from tests.support.scenario import EPOCH_SECONDS, SHARE, Scenario, current_epoch, default_spec
@@ -72,7 +73,7 @@ def live(
     chain.mine(timestamp=(current_epoch() + 1) * EPOCH_SECONDS)
     life.attest(holder)
     cluster_id = registration.cluster_id
-    clusters.issue_shares(record, system, cluster_id, {holder.address: 10 * SHARE}, issuer)
+    record.send(issuer, issue, cluster_id, {holder.address: 10 * SHARE})
     clusters.appoint(system, roles.OPERATOR, cluster_id, operator.address, issuer)
     clusters.go_live(system, cluster_id, issuer)
     return cluster_id
@@ -206,52 +207,6 @@ def test_appoint__operator_twice__is_done_once(
     assert not clusters.appoint(system, roles.OPERATOR, cluster_id, relayer.address, issuer)
 
     assert system.authority.hasRole(roles.over(roles.OPERATOR, cluster_id), relayer)[0]
-
-
-# -- issue_shares ------------------------------------------------------------------------------
-
-
-def test_issue_shares__list_run_again_and_raised__issues_the_difference(
-    record: Record,
-    system: System,
-    life: Scenario,
-    share: ContractInstance,
-    registration: clusters.Registration,
-    issuer: AccountAPI,
-    holder: AccountAPI,
-    other_holder: AccountAPI,
-) -> None:
-    life.attest(holder, other_holder)
-    cluster_id = registration.cluster_id
-    first = {holder.address: 3 * SHARE, other_holder.address: 2 * SHARE}
-    raised = {**first, holder.address: 5 * SHARE}
-
-    assert clusters.issue_shares(record, system, cluster_id, first, issuer) == first
-    # What a holder does with their shares is not the issue's business.
-    share.transfer(other_holder, SHARE, sender=holder)
-    assert clusters.issue_shares(record, system, cluster_id, first, issuer) == {}
-    assert clusters.issue_shares(record, system, cluster_id, raised, issuer) == {
-        holder.address: 2 * SHARE
-    }
-
-    assert share.totalSupply() == 7 * SHARE
-    assert clusters.issued_so_far(record, share, cluster_id) == raised
-
-
-def test_issue_shares__less_than_was_issued__is_refused(
-    record: Record,
-    system: System,
-    life: Scenario,
-    registration: clusters.Registration,
-    issuer: AccountAPI,
-    holder: AccountAPI,
-) -> None:
-    life.attest(holder)
-    cluster_id = registration.cluster_id
-    clusters.issue_shares(record, system, cluster_id, {holder.address: 3 * SHARE}, issuer)
-
-    with pytest.raises(DeploymentError, match="more than its allocation of 2"):
-        clusters.issue_shares(record, system, cluster_id, {holder.address: 2 * SHARE}, issuer)
 
 
 # -- money -------------------------------------------------------------------------------------
