@@ -31,7 +31,7 @@ from rackstream.features.offerings.contract import (
 )
 from rackstream.types import Address, ClusterId, Epoch
 
-_LEAST_SECONDS: Final = 86_400
+_MIN_SECONDS: Final = 86_400
 """A shorter time says nothing about coverage."""
 
 
@@ -95,7 +95,7 @@ class LoansReading:
     @property
     def debts_usd6(self) -> dict[Address, int]:
         """What each loan is owed, the most senior first."""
-        return {one.address: one.debt_usd6 for one in self.loans}
+        return {loan.address: loan.debt_usd6 for loan in self.loans}
 
     @property
     def loan_to_value_bps(self) -> int | None:
@@ -144,10 +144,10 @@ class LoanReader:
             self._registry.spec_at(cluster_id, epoch_at(block.time), block=at),
             self._waterfall.tranches(cluster_id, block=at),
         )
-        assigned = {one.address: one.assigned_usd6 for one in tranches}
+        assigned = {tranche.address: tranche.assigned_usd6 for tranche in tranches}
         loans = tuple(
             await asyncio.gather(
-                *(self._read_loan(one, assigned.get(one, 0), block) for one in addresses)
+                *(self._read_loan(loan, assigned.get(loan, 0), block) for loan in addresses)
             )
         )
         first = cluster.first_epoch
@@ -180,7 +180,9 @@ class LoanReader:
             self._table_of(facility, at),
         )
         service = DebtService(state.lent_usd6, state.terms.rate_bps, state.starts_at, table)
-        next_due_at = next((it.due_at for it in service.instalments() if it.due_at > block.time), 0)
+        next_due_at = next(
+            (part.due_at for part in service.instalments() if part.due_at > block.time), 0
+        )
         next_due = 0
         if state.lent_usd6 and next_due_at:
             due = await facility.service_due_usd6(next_due_at, block=at)
@@ -213,9 +215,11 @@ class LoanReader:
         self, cluster_id: ClusterId, loans: tuple[LoanReading, ...], block: Block
     ) -> Coverage | None:
         now = block.time
-        services = [one.service for one in loans if one.debt_usd6]
-        since = max(min((one.starts_at for one in services), default=now), now - PERIOD_SECONDS)
-        if now - since < _LEAST_SECONDS:
+        services = [loan.service for loan in loans if loan.debt_usd6]
+        since = max(
+            min((service.starts_at for service in services), default=now), now - PERIOD_SECONDS
+        )
+        if now - since < _MIN_SECONDS:
             return None
         events = self._distributed.setdefault(
             cluster_id,
@@ -230,7 +234,8 @@ class LoanReader:
             parts = ("tranchesUsd6", "reserveUsd6", "holdersUsd6")
             earned += sum(event.fields[part] for part in parts)
         due = sum(
-            one.due_up(max(since, one.starts_at), max(now, one.starts_at)) for one in services
+            service.due_up(max(since, service.starts_at), max(now, service.starts_at))
+            for service in services
         )
         return Coverage(since, now, earned, due)
 
