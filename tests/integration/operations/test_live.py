@@ -1,6 +1,6 @@
 """docs/live.md: its commands, as they stand there, on a chain with the id of the test network.
 
-Ape takes seconds to start, so one process runs all commands that use it. Services are processes of
+Imports take seconds, so one process runs all commands. Services are processes of
 their own, on the ports of the page's addresses.
 """
 
@@ -33,30 +33,24 @@ ROOT = Path(__file__).resolve().parents[3]
 CHAIN_ID = 84_532
 METRICS = 'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a"} 5\nDCGM_FI_DEV_POWER_USAGE{UUID="GPU-a"} 90\n'
 INVESTOR = "0x" + "11" * 20
+ACCOUNTS = ("platform", "reporter", "agent", "gateway", "keeper", "customer")
 SERVICES = {"oracle": 8080, "gateway": 8000, "keeper": 8300, "ngram": 8090}
 """Their ports on the page."""
 
 TERMINAL = """
 import contextlib, io, json, os, sys
-from click.testing import CliRunner
 from eth_account import Account
 from rackstream.__main__ import main
 encrypt = Account.encrypt
 Account.encrypt = lambda key, password: encrypt(key, password, iterations=2)  # takes no time
-for line in sys.stdin:
+for line in sys.__stdin__:
     program, *arguments, variables = json.loads(line)
     os.environ.update(variables)
     said, status = io.StringIO(), 0
     with contextlib.redirect_stdout(said), contextlib.redirect_stderr(said):
         try:
-            if program == "ape":
-                from ape_accounts._cli import cli
-                typed = "noise\\nn\\nlong passphrase 1\\nlong passphrase 1\\n"
-                done = CliRunner().invoke(cli, arguments[1:], input=typed)
-                status = done.exit_code
-                print(done.output)
-            else:
-                status = main(arguments)
+            sys.stdin = io.StringIO("y\\n" * 5)
+            status = main(arguments)
         except SystemExit as done:
             status = done.code
     print(json.dumps([status or 0, said.getvalue()]), file=sys.__stdout__, flush=True)
@@ -84,7 +78,7 @@ class Reader:
         self.environment |= {
             "HOME": str(folder),
             "PYTHONPATH": os.pathsep.join(sys.path),
-            "APE_ACCOUNTS_platform_PASSPHRASE": "long passphrase 1",
+            **{f"APE_ACCOUNTS_{name}_PASSPHRASE": "long passphrase 1" for name in ACCOUNTS},
             "COLUMNS": "200",
             **own,
         }
@@ -108,7 +102,7 @@ class Reader:
             words = [word.replace("~", str(self.folder)) for word in words]
             if words[0] == "export" or "=" in words[0]:
                 self.environment |= dict(one.split("=", 1) for one in words if "=" in one)
-            elif words[0] in ("ape", "rackstream"):
+            elif words[0] == "rackstream":
                 self.run(*words)
 
     def run(self, *words: str) -> None:
@@ -130,13 +124,13 @@ class Reader:
         print(said, f"[{status}, {time.monotonic() - started:.1f} s]")
         assert status == 0, said
         self.said = said
-        if words[0] == "ape":
+        if words[1:3] == ("account", "create"):
             self.receive_coins(words[-1])
         elif words[1:3] == ("oracle", "possession"):
             self.given["0xPROOF"] = said.split()[-1]
         elif words[1:3] == ("client", "deposit"):
             self.node.rpc("anvil_mine", hex(12))
-        elif words[1:3] == ("run", "deploy"):
+        elif words[1:3] == ("platform", "deploy"):
             record = json.loads((self.folder / "deployments" / f"{CHAIN_ID}.json").read_text())
             self.given["0xORACLE"] = record["contracts"]["MetricsOracle"]["address"]
 
