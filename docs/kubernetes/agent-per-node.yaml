@@ -50,7 +50,7 @@ spec:
           effect: NoSchedule
       containers:
         - name: agent
-          image: registry.example/rackstream:0.2.0  # <-
+          image: registry.example/rackstream:0.3.0  # <-
           args: ["agent"]
           envFrom:
             - configMapRef:

@@ -64,7 +64,7 @@ spec:
         fsGroup: 10001
       containers:
         - name: agent
-          image: registry.example/rackstream:0.2.0  # <-
+          image: registry.example/rackstream:0.3.0  # <-
           args: ["agent"]
           envFrom:
             - configMapRef:

@@ -20,11 +20,21 @@ SOURCES = (".", "api")
 
 OWN_PACKAGES = {"rackstream", "scripts"}
 
+NEED_APE = (
+    "deployment/*.py",
+    "kit/cli/ape_bridge.py",
+    "cli/deploy.py",
+    "cli/legacy/*.py",
+    "cli/console/shell.py",
+)
+"""Other parts import these only inside functions, once they know that ape is installed."""
+
 PARTS = {
     "": (
         "api/rackstream/access/**/*.py",
         "api/rackstream/agent/**/*.py",
-        "api/rackstream/cli/**/*.py",
+        "api/rackstream/cli/*.py",
+        "api/rackstream/features/*/commands.py",
         "api/rackstream/client/**/*.py",
     ),
     "mcp": ("api/rackstream/mcp/**/*.py",),
@@ -34,10 +44,9 @@ PARTS = {
         "api/rackstream/oracle/**/*.py",
         "api/rackstream/web/**/*.py",
     ),
-    "operations": ("api/rackstream/operations/**/*.py",),
+    "operations": tuple(f"api/rackstream/{part}" for part in NEED_APE),
     "demo": (
-        "api/rackstream/demo/**/*.py",
-        "api/rackstream/localnet/**/*.py",
+        "api/rackstream/dev/**/*.py",
         "scripts/_toolchain/toolchain.py",
     ),
 }
@@ -58,7 +67,8 @@ REQUIREMENTS: dict[str, list[str]] = {
 
 
 def _files_of(extra: str) -> set[Path]:
-    return {path for pattern in PARTS[extra] for path in ROOT.glob(pattern)}
+    found = {path for pattern in PARTS[extra] for path in ROOT.glob(pattern)}
+    return found if extra else found - _files_of("operations")
 
 
 @cache
@@ -72,13 +82,13 @@ def _own_file(module: str) -> Path | None:
     return None
 
 
-def _packages_reached(starts: Iterable[Path]) -> dict[str, str]:
-    """The third-party packages that files import, themselves or through other modules of this
+def _packages_reached(extra: str) -> dict[str, str]:
+    """The third-party packages that an extra's files import, themselves or through other modules of this
     repository, each with one file that imports it. Imports inside functions count.
     """
     packages: dict[str, str] = {}
-    pending = list(starts)
-    seen = set(pending)
+    pending = list(_files_of(extra))
+    seen = {*pending, *(() if extra == "demo" else _files_of("operations"))}
     while pending:
         path = pending.pop()
         for _, module in python_imports(path):
@@ -117,7 +127,7 @@ def test_requirements__of_an_extra__cover_what_its_parts_import() -> None:
     missing = [
         f"[{extra}] {file} imports {package}"
         for extra in PARTS
-        for package, file in _packages_reached(_files_of(extra)).items()
+        for package, file in _packages_reached(extra).items()
         if package not in OF_THE_CALLER
         and not _distributions_of(package) & _required([*REQUIREMENTS[""], *REQUIREMENTS[extra]])
     ]
@@ -127,7 +137,7 @@ def test_requirements__of_an_extra__cover_what_its_parts_import() -> None:
 def test_requirements__of_an_extra__are_imported_by_its_parts() -> None:
     unused = []
     for extra in PARTS:
-        imported = set().union(*map(_distributions_of, _packages_reached(_files_of(extra))))
+        imported = set().union(*map(_distributions_of, _packages_reached(extra)))
         own = [one for one in REQUIREMENTS[extra] if Requirement(one).name != PROJECT["name"]]
         unused += [f"[{extra}] {name}" for name in _required(own) - imported - LOADED_BY_NAME]
     assert not unused

@@ -11,7 +11,7 @@ PACKAGE = ROOT / "api" / "rackstream"
 
 BASE = {
     "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
-    "config_files",
+    "config_files", "schemas",
 }  # fmt: skip
 """Open to every room."""
 
@@ -23,10 +23,11 @@ DOMAIN = {
     "domain/amounts",
     "domain/leases",
 }
-LOCAL = {
-    "operations", "client", "ngram", "audit", "financing", "chain", "store", "recordings", "tables",
-    "market", "keys", *DOMAIN,
-}  # fmt: skip
+FEATURES = (
+    "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
+    "trades", "leases", "share_loans", "power",
+)  # fmt: skip
+"""A feature imports only those before it."""
 
 MAY_IMPORT = {
     "types": set(),
@@ -36,6 +37,7 @@ MAY_IMPORT = {
     "concurrency": set(),
     "proxies": set(),
     "config_files": {"errors"},
+    "schemas": {"types", "errors", "domain/signing"},
     "logs": {"errors"},
     "formatting": {"domain/amounts"},
     "domain/amounts": set(),
@@ -45,7 +47,7 @@ MAY_IMPORT = {
     "domain/leases": {"domain/signing", "domain/telemetry"},
     "domain/revenue": DOMAIN,
     "keys": DOMAIN,
-    "chain": DOMAIN,
+    "chain": {"keys", *DOMAIN},
     "store": DOMAIN,
     "tables": DOMAIN,
     "recordings": {"tables", *DOMAIN},
@@ -53,26 +55,28 @@ MAY_IMPORT = {
     "settings": {"keys", "database_url", *DOMAIN},
     "service_command": {"settings"},
     "audit": {"chain", *DOMAIN},
-    "financing": {"chain", *DOMAIN},
-    "market": {"financing", "chain", *DOMAIN},
-    "access": {"market", "chain", *DOMAIN},
     "service": {"store", "chain", *DOMAIN},
+    "index": {"service", "store", "chain", *DOMAIN},
+    "deployment": {"chain", *DOMAIN},
+    "kit": {"deployment", "index", "service", "chain", "keys", *DOMAIN},
+    "features": {"kit", "audit", "index", "service", "chain", "tables", "keys", *DOMAIN},
+    "access": {"features", "chain", *DOMAIN},
     "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
     "client": {"chain", *DOMAIN},
     "mcp": {"client", *DOMAIN},
-    "statement": {"financing", "chain", *DOMAIN},
+    "statement": {"features", "chain", *DOMAIN},
     "ngram": {"service", "recordings", *DOMAIN},
-    "oracle": {"market", "service", "audit", "store", "chain", "keys", *DOMAIN},
-    "gateway": {"market", "service", "audit", "store", "chain", *DOMAIN},
-    "keeper": {"market", "service", "financing", "audit", "store", "chain", *DOMAIN},
-    "index": {"service", "store", "chain", *DOMAIN},
-    "web": {"market", "index", "service", "audit", "financing", "statement", "chain", *DOMAIN},
-    "operations": {"market", "audit", "financing", "statement", "chain", "keys", "tables", *DOMAIN},
-    "localnet": LOCAL,
-    "demo": {"localnet", *LOCAL},
-    "scenario": {"demo", "localnet", *LOCAL},
-    "__main__": set(),
-}
+    "oracle": {"features", "service", "audit", "store", "chain", "keys", *DOMAIN},
+    "gateway": {"features", "service", "audit", "store", "chain", *DOMAIN},
+    "keeper": {"features", "kit", "service", "settings", "store", "chain", *DOMAIN},
+    "web": {"features", "kit", "index", "service", "audit", "statement", "chain", *DOMAIN},
+    "cli": {"features", "kit", "deployment", "audit", "statement", "chain", "tables", *DOMAIN},
+    "dev": {
+        "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
+        "recordings", "tables", "keys", *DOMAIN,
+    },
+    "__main__": {"cli"},
+}  # fmt: skip
 """What each room may import besides itself and `BASE`."""
 
 WITHIN = {
@@ -101,15 +105,16 @@ WITHIN = {
 """The parts of the two large services, from the top down: imports go downward only."""
 
 PACKAGES = {
-    "ape": ("operations", "localnet"),
-    "sqlalchemy": ("store", "localnet/postgres"),
+    "ape": ("deployment", "kit/cli/ape_bridge", "cli/legacy", "cli/console", "cli/deploy", "dev"),
+    "web3": ("chain/signer", "chain/web3_provider"),
+    "sqlalchemy": ("store", "dev/localnet/postgres"),
     "alembic": ("store",),
-    "psycopg": ("store", "localnet/postgres"),
-    "fastapi": ("service/web", "oracle", "gateway", "keeper", "web"),
-    "starlette": ("service/web", "ngram", "gateway", "web"),
+    "psycopg": ("store", "dev/localnet/postgres"),
+    "fastapi": ("service/web", "oracle", "gateway", "keeper", "web", "kit/web", "features"),
+    "starlette": ("service/web", "ngram", "gateway", "web", "kit/web"),
     "uvicorn": ("service/web", "ngram"),
-    "jinja2": ("web",),
-    "matplotlib": ("demo", "scenario"),
+    "jinja2": ("web", "kit/web"),
+    "matplotlib": ("dev/demo", "dev/scenario"),
     "mcp": ("mcp",),
     "openpyxl": ("tables", "statement"),
 }
@@ -167,6 +172,19 @@ def test_imports__between_rooms__only_as_the_table_allows() -> None:
         for path in _sources()
         for module in sorted(_imports(path))
         if _room(module) not in _allowed(_name(path))
+    ]
+    assert not wrong
+
+
+def test_imports__between_features__only_of_earlier_ones() -> None:
+    def rank(name: str) -> int:
+        return FEATURES.index(name.split("/")[1])
+
+    wrong = [
+        f"{_name(path)} imports {module}"
+        for path in _sources()
+        for module in sorted(_imports(path))
+        if _room(module) == _room(_name(path)) == "features" and rank(module) > rank(_name(path))
     ]
     assert not wrong
 
@@ -230,7 +248,7 @@ def test_environment__in_the_services__read_by_the_settings_alone() -> None:
         if (isinstance(node, ast.Attribute) and node.attr in ("environ", "getenv", "environb"))
         or (isinstance(node, ast.Name) and node.id in ("environ", "getenv"))
     }
-    assert readers <= {"settings", "proxies", "operations", "localnet"}
+    assert readers <= {"settings", "proxies", "kit", "cli", "deployment", "dev"}
 
 
 def test_domain__as_it_is__knows_no_input_output_and_no_clock() -> None:
@@ -267,7 +285,7 @@ def test_numbers__where_money_and_figures_are_made__are_never_floats() -> None:
 
 
 def test_folders__of_the_package__are_small_enough_to_look_through() -> None:
-    folders = {path.parent for path in _sources()} - {PACKAGE / "operations" / "commands"}
+    folders = {path.parent for path in _sources()}
     large = {short(one): len(list(one.glob("*.py"))) for one in folders}
     assert not {name: count for name, count in large.items() if count > 24}
 

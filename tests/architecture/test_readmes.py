@@ -5,19 +5,17 @@ from __future__ import annotations
 import ast
 import json
 import re
-import shlex
 import subprocess
-from collections.abc import Iterator
-from functools import cache
-from importlib import import_module
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import click
-import pytest
 
 from rackstream import settings
-from rackstream.__main__ import main
-from tests.architecture.tree import ROOT, SERVICES, files, short
+from rackstream.cli.root import COMMANDS
+from rackstream.cli.spellings import OLD_SPELLINGS
+from tests.architecture.tree import ROOT, SERVICES, files, python_tree, short
+from tests.support.command_tree import find_command
 
 _BLOCK = re.compile(r"^( *)```([a-z]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 _CODE = re.compile(r"`([^`\n]+)`")
@@ -28,7 +26,7 @@ _PATH = re.compile(
 _TARGET = re.compile(r"^([a-z-]+):", re.MULTILINE)
 _MAKE = re.compile(r"\bmake ([a-z-]+)\b")
 _RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
-_RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z]+)\b")
+_RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z][a-z-]*)\b")
 
 README_WORDS = 450
 FIRST_SCREEN_LINES = 25
@@ -113,17 +111,11 @@ def test_document__links__lead_to_files_and_headings() -> None:
 # -- commands -------------------------------------------------------------------------------------
 
 
-def _run_commands() -> set[str]:
-    folder = ROOT / "api" / "rackstream" / "operations" / "commands"
-    return {path.stem for path in folder.glob("*.py")} - {"__init__"}
-
-
-def test_document__commands_that_it_names__exist(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["--help"]) == 0
+def test_document__commands_that_it_names__exist() -> None:
     known = {
         _MAKE: set(_TARGET.findall((ROOT / "Makefile").read_text())),
-        _RUN: _run_commands(),
-        _RACKSTREAM: set(re.findall(r"^  ([a-z]+)  ", capsys.readouterr().out, re.MULTILINE)),
+        _RUN: set(OLD_SPELLINGS),
+        _RACKSTREAM: set(COMMANDS),
     }
     unknown = [
         f"{short(document)}: {found[0]}"
@@ -135,37 +127,48 @@ def test_document__commands_that_it_names__exist(capsys: pytest.CaptureFixture[s
     assert not unknown
 
 
-def _invocations(text: str) -> Iterator[tuple[str, list[str]]]:
-    """(name, options) of each `rackstream run` in the shell examples and the text."""
-    shell = "\n".join(_blocks(text, "sh")).replace("\\\n", " ")
-    for line in [*shell.splitlines(), *_CODE.findall(text)]:
-        found = re.search(r"\brackstream run ([a-z_]+)(.*)", line)
-        if found:
-            words = shlex.split(found[2].partition(" #")[0].replace("'", ""))
-            yield found[1], [word.partition("=")[0] for word in words if word.startswith("--")]
+def _faults(lines: Iterable[str]) -> Iterator[str]:
+    """The lines with a `rackstream NOUN …` whose verb or options do not exist."""
+    for line in lines:
+        found = re.search(r"(?<![\w/-])rackstream ([a-z][^#|;&]*)", line)
+        if found is None:
+            continue
+        command, rest = find_command(found[1].split())
+        if not command.params and not isinstance(command, click.Group):
+            continue  # A service, which parses its arguments itself.
+        known = {flag for part in command.params for flag in (*part.opts, *part.secondary_opts)}
+        options = {re.split("[=,)]", word)[0] for word in rest if word.startswith("--")}
+        lacks_verb = isinstance(command, click.Group) and rest and rest[0][0].islower()
+        if lacks_verb or options - known - {"--help", "--network"}:
+            yield line.strip()
 
 
-@cache
-def _options(name: str) -> set[str]:
-    command: click.Command = import_module(f"rackstream.operations.commands.{name}").cli
-    return {option for parameter in command.params for option in parameter.opts} | {"--help"}
-
-
-def test_document__options_of_run_commands__exist() -> None:
-    unknown = [
-        f"{short(document)}: {name} {option}"
-        for document in _documents()
-        for name, options in _invocations(document.read_text())
-        for option in options
-        if option not in _options(name) | {"--network"}
-    ]
+def test_document__verbs_and_options_that_it_names__exist() -> None:
+    unknown = []
+    for document in _documents():
+        text = document.read_text()
+        shell = "\n".join(_blocks(text, "sh")).replace("\\\n", " ").splitlines()
+        unknown += [f"{short(document)}: {line}" for line in _faults(shell + _CODE.findall(text))]
     assert not unknown
 
 
-def test_commands_page__table__has_every_run_command() -> None:
-    text = (ROOT / "docs" / "commands.md").read_text()
-    table = text.partition("## All `run` commands")[2].partition("\n## ")[0]
-    assert set(re.findall(r"^\| `([a-z_]+)` \|", table, re.MULTILINE)) == _run_commands()
+def test_hints__in_the_sources__name_verbs_and_options_that_exist() -> None:
+    texts = [
+        text
+        for path in files("api/rackstream", ".py")
+        for node in ast.walk(python_tree(path))
+        if isinstance(node, ast.Constant) and isinstance(text := node.value, str)
+    ]
+    hints = [hint for text in texts for hint in re.findall(r"`(rackstream [^`]+)", text)]
+    assert not list(_faults(hints))
+    assert not [hint for hint in hints if _RUN.match(hint)]
+
+
+def test_pages__old_spellings__stand_only_in_their_table() -> None:
+    text = (ROOT / "docs" / "commands.md").read_text().partition("## Old spellings")[2]
+    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `(.*)` \|", text, re.MULTILINE))
+    assert rows == {name: spelling.now for name, spelling in OLD_SPELLINGS.items()}
+    assert not [page.name for page in files("docs", ".md") if _RUN.search(page.read_text())]
 
 
 # -- settings -------------------------------------------------------------------------------------

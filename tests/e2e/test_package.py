@@ -121,7 +121,7 @@ def test_install__other_supported_python__imports_every_service(
     program = (
         "from importlib import import_module; from pkgutil import walk_packages; import rackstream;"
         "names = [m.name for m in walk_packages(rackstream.__path__, 'rackstream.')"
-        " if m.name.split('.')[1] not in ('operations', 'localnet', 'demo', 'scenario')"
+        " if not {'deployment', 'ape_bridge', 'legacy', 'console', 'dev'} & set(m.name.split('.'))"
         " and '.migrations.' not in m.name];"
         "[import_module(name) for name in names]; print(len(names))"
     )
