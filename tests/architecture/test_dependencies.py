@@ -83,7 +83,7 @@ def _own_file(module: str) -> Path | None:
 
 
 def _packages_reached(extra: str) -> dict[str, str]:
-    """The third-party packages that an extra's files import, themselves or through other modules of this
+    """The packages that an extra's files import, themselves or through other modules of this
     repository, each with one file that imports it. Imports inside functions count.
     """
     packages: dict[str, str] = {}

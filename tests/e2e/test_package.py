@@ -12,8 +12,10 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
+from ape import chain
 
 from scripts._toolchain.environment import SUPPORTED, version_of
+from tests.support.recorded import books, record, records, terminal  # noqa: F401
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "api" / "rackstream"
@@ -41,6 +43,8 @@ class Installation:
             env=inherited
             | {
                 "HOME": str(home),
+                "XDG_CONFIG_HOME": str(home / ".config"),
+                "APE_ACCOUNTS_investor_PASSPHRASE": "long passphrase",
                 "PATH": os.defpath,
                 # Where this machine gets its packages from.
                 "NPM_CONFIG_USERCONFIG": str(Path.home() / ".npmrc"),
@@ -143,6 +147,50 @@ def test_install__other_supported_python__imports_every_service(
     refused = services.run("rackstream", "demo")
     assert (refused.returncode, len(refused.stderr.splitlines())) == (2, 1)
     assert "needs the package ape" in refused.stderr
+
+
+def test_install__without_extras_on_the_newest_python__serves_an_investor(
+    wheel,
+    tmp_path,
+    record,
+    books,
+    terminal,
+    holder,
+    deployer,
+    kyc_provider,
+) -> None:
+    python = (
+        sys.executable
+        if sys.version_info[:2] == SUPPORTED[-1]
+        else [sys.executable, *other_pythons()][-1]
+    )
+    plain = installed(tmp_path, wheel, python=python)
+
+    def investor(line):
+        done = plain.run("rackstream", *line.split())
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    address = investor("account create investor").strip()
+    deployer.transfer(address, 10**18)
+    terminal.ok(f"dev mint --to {address} --dollars 100")
+    terminal.ok(
+        f"investor admit --wallet {address} --reference ann --salt secret --country 528"
+        " --class professional",
+        kyc_provider,
+    )
+    terminal.ok("trade sell 1 --shares 500 --price 0.10", holder)
+    node = chain.provider.http_uri
+    investor(f"profile add it --rpc-url {node} --deployments {record.directory} --account investor")
+
+    assert "Live" in investor("cluster list")
+    (offer,) = json.loads(investor("trade list 1 --json"))["offers"]
+    assert "You bought 500 shares for $50.00" in investor(f"trade take {offer['id']} --yes")
+    books.receive(1_000 * 10**6)
+    books.distribute()
+    chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)
+    assert f"paid to {address}" in investor("income claim --yes")
+    assert record.system().stablecoin.balanceOf(address) > (50 + 400) * 10**6
 
 
 def test_demo__installed__ends_well_in_an_empty_folder(wheel: Path, tmp_path: Path) -> None:

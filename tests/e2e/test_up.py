@@ -5,8 +5,11 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
 import signal
 import socket
+import subprocess
+import sys
 import urllib.request
 from contextlib import suppress
 from functools import partial
@@ -25,7 +28,7 @@ from rackstream.localnet.cluster_setup import MODEL
 from rackstream.localnet.lease_customers import bill_usd6
 from rackstream.localnet.services import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-from tests.e2e.conftest import Command, Start, end_and_look
+from tests.e2e.conftest import ROOT, Command, Start, end_and_look
 
 
 def _get(url: str) -> dict[str, Any]:
@@ -103,6 +106,16 @@ def test_up__until_interrupted__serves_recovers_and_leaves_nothing(
     up.wait_until("the second hour", lambda: up.text().count("catching up") == 2, 120)
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
     up.wait_until("everything up", lambda: "everything is running" in up.text(), 180)
+
+    # The README's lines for an investor work as they stand, through the profile that `up` wrote.
+    for line in re.findall(r"^rackstream (.*)$", (ROOT / "README.md").read_text(), re.MULTILINE):
+        done = subprocess.run(
+            [sys.executable, "-m", "rackstream", *line.split()],
+            input="y\n",
+            capture_output=True,
+            text=True,
+        )
+        assert (done.returncode, bool(done.stdout)) == (0, True), done.stderr
 
     reporters = [f"http://127.0.0.1:{first + number}" for number in range(4)]
     assert all(is_answering(f"{url}/readyz") for url in reporters)

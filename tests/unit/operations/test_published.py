@@ -13,9 +13,11 @@ import pytest
 
 from rackstream.chain import published
 from rackstream.chain.verification import RecordMismatch
+from rackstream.deployment.network import query_chain
 from rackstream.deployment.record import Record
 from rackstream.errors import ConfigurationError, DeploymentMalformed
-from rackstream.operations.command_line import folder_of_records, open_record, require_own
+from tests.support.cluster_files import CLUSTER
+from tests.support.commands import Terminal
 
 
 class Quiet(SimpleHTTPRequestHandler):
@@ -42,14 +44,17 @@ def url(site: Path) -> Iterator[str]:
         server.shutdown()
 
 
-def test_open_record__url__verified_copy_and_an_address_to_compare(
-    record: Record, url: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    opened = open_record(url)
-    assert opened.addresses() == record.addresses()
-    assert str(record.system().registry.address) in capsys.readouterr().err
-    open_record(url)
-    assert capsys.readouterr().err == ""
+def folder_of_records(url: str) -> Path:
+    return query_chain(31337, lambda client: published.verified_folder(client, url, print))
+
+
+def test_command__url__verified_copy_and_an_address_to_compare(record: Record, url: str) -> None:
+    first, second = (Terminal(url).run("platform resume") for _ in range(2))
+
+    assert first.exit_code == 0
+    assert str(record.system().registry.address) in first.stderr
+    assert second.stderr == ""
+    assert Record(folder_of_records(url)).addresses() == record.addresses()
 
 
 def test_verified_folder__server_away__last_verified_copy(site: Path, url: str) -> None:
@@ -106,9 +111,8 @@ def test_require_safe__requests__https_or_the_same_machine() -> None:
         published.require_safe(httpx.Request("GET", "http://records.example/84532.json"))
 
 
-def test_require_own__copy_of_a_published_record__refused(site: Path, url: str) -> None:
-    folder = folder_of_records(url)
-    with pytest.raises(ConfigurationError, match="needs the record's own folder"):
-        require_own(folder)
-    require_own(site)
-    require_own(None)
+def test_command__adds_contracts_to_a_published_record__refused(site: Path, url: str) -> None:
+    (site / "cluster.toml").write_text(CLUSTER)
+
+    for line in (f"cluster register --file {site}/cluster.toml", "platform deploy"):
+        assert "needs the record's own folder" in Terminal(url).refused(line)

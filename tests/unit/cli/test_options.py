@@ -1,4 +1,4 @@
-"""command_line.py and failures.py: accounts, options and error messages."""
+"""Accounts under ape, shared options, and error messages."""
 
 from __future__ import annotations
 
@@ -18,13 +18,15 @@ from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import holders_of
 from rackstream.deployment.system import System
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import DeploymentError, DeploymentMissing, KeyRefused, OutOfRange
+from rackstream.errors import DeploymentError, KeyRefused, OutOfRange
+from rackstream.kit.cli.accounts import UnknownAccount
+from rackstream.kit.cli.ape_bridge import signing_account
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import PlainCommand
 from rackstream.kit.cli.options import SixDecimals, Wallet
 from rackstream.localnet.command import cli as up
 from rackstream.localnet.options import price_option
-from rackstream.operations.command_line import open_record, signer
+from tests.support.commands import Terminal
 
 OWN = "0x00000000000000000000000000000000000000AA"
 
@@ -32,7 +34,8 @@ OWN = "0x00000000000000000000000000000000000000AA"
 @pytest.fixture
 def public_chain(monkeypatch: pytest.MonkeyPatch) -> None:
     """The connected chain counts as a public one."""
-    monkeypatch.setattr("rackstream.types.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.keys.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.kit.cli.ape_bridge.LOCAL_CHAIN_ID", 1)
     monkeypatch.setattr("rackstream.deployment.rollout.LOCAL_CHAIN_ID", 1)
 
 
@@ -41,8 +44,8 @@ def public_chain(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_signer__local_chain_and_no_name__is_the_first_test_account(deployer: AccountAPI) -> None:
     assert chain.provider.network.is_local
-    assert signer(None).address == deployer.address
-    assert signer("TEST::3").address != deployer.address
+    assert signing_account(None).address == deployer.address
+    assert signing_account("TEST::3").address != deployer.address
 
 
 @pytest.mark.usefixtures("public_chain")
@@ -51,7 +54,7 @@ def test_signer__well_known_key_off_the_local_chain__is_refused(
     accounts: list[AccountAPI], number: int
 ) -> None:
     with pytest.raises(KeyRefused, match="is a well-known test account") as caught:
-        signer(f"TEST::{number}")
+        signing_account(f"TEST::{number}")
 
     assert caught.value.value == accounts[number].address
 
@@ -59,12 +62,12 @@ def test_signer__well_known_key_off_the_local_chain__is_refused(
 @pytest.mark.usefixtures("public_chain")
 def test_signer__no_name_off_the_local_chain__asks_for_one() -> None:
     with pytest.raises(click.UsageError, match="--account is required"):
-        signer(None)
+        signing_account(None)
 
 
 def test_signer__unknown_alias__is_said() -> None:
-    with pytest.raises(click.BadParameter, match="'nobody' not found"):
-        signer("nobody")
+    with pytest.raises(UnknownAccount, match="'nobody' not found"):
+        signing_account("nobody")
 
 
 # -- holders_of --------------------------------------------------------------------------------
@@ -152,23 +155,25 @@ def test_amount_options__ambiguous_comma__is_a_usage_error_with_both_readings(
     assert "'2,75', expected 2.75 or 275" in done.output
 
 
-# -- open_record -------------------------------------------------------------------------------
+def test_refund__everybody_and_one_investor__is_a_usage_error(terminal, holder) -> None:
+    done = terminal.old(f"refund --cluster 1 --all --investor {holder.address}")
+
+    assert done.exit_code == 2
+    assert "--all and --investor exclude each other" in done.stderr
 
 
-def test_open_record__nothing_deployed__says_what_to_do(tmp_path: Path) -> None:
-    with pytest.raises(DeploymentMissing) as caught:
-        open_record(tmp_path)
-
-    assert "Deploy first (`rackstream run deploy`)" in str(describe_error(caught.value))
+# -- the deployment record ---------------------------------------------------------------------
 
 
-def test_open_record__deployment__is_verified(record: Record) -> None:
-    assert open_record(record.directory).addresses() == record.addresses()
-    address = record.addresses()["Waterfall"]
-    chain.provider.make_request("anvil_setCode", [address, "0x00"])
+def test_command__nothing_deployed__says_what_to_do(accounts, tmp_path: Path) -> None:
+    assert "`rackstream platform deploy`" in Terminal(tmp_path).refused("platform resume")
 
-    with pytest.raises(DeploymentError, match="Waterfall: code is"):
-        open_record(record.directory)
+
+def test_command__deployment__is_verified(record: Record, terminal) -> None:
+    terminal.ok("platform resume")
+    chain.provider.make_request("anvil_setCode", [record.addresses()["Waterfall"], "0x00"])
+
+    assert "Waterfall: code is" in terminal.refused("platform resume")
 
 
 # -- failures ----------------------------------------------------------------------------------
@@ -188,7 +193,10 @@ def _run(error: BaseException) -> int:
         (OutOfRange("gpuCount", 0, 1, 9), "gpuCount is 0, must be 1 to 9"),
         (DeploymentError("in the way"), "in the way"),
         (AccountsError("locked"), "locked"),
-        (ContractLogicError("Pausable: paused"), "the contract refused: Pausable: paused"),
+        (
+            ContractLogicError("Pausable: paused"),
+            "The stablecoin’s issuer has paused all payments.",
+        ),
     ],
 )
 def test_command__expected_failure__is_said_in_words(error: Exception, words: str) -> None:
@@ -209,19 +217,17 @@ def test_describe_error__refusal_of_the_contract_called__has_name_and_values(
     with pytest.raises(ContractLogicError) as caught:
         system.oracle.setDisputeWindow(1, sender=attacker)
 
-    assert describe_error(caught.value) == (
-        f"the contract refused: AccessManagedUnauthorized(caller={attacker.address})"
-    )
+    assert f"{attacker.address} does not have the role" in describe_error(caught.value)
 
 
 def test_describe_error__refusal_from_deeper__has_name_and_values() -> None:
     # ape knows the errors of the contract that was called, and hands on others as they are.
     data = keccak256(b"ClusterShare_NotTheWaterfall(address)")[:4] + bytes(12) + b"\x07" * 20
 
-    assert describe_error(ContractLogicError("0x" + data.hex())) == (
-        "the contract refused: ClusterShare_NotTheWaterfall("
-        "account=0x0707070707070707070707070707070707070707)"
+    assert "0x0707070707070707070707070707070707070707" in (
+        said := describe_error(ContractLogicError("0x" + data.hex()))
     )
+    assert data.hex() not in said
 
 
 @pytest.mark.parametrize(
