@@ -16,6 +16,7 @@ import psutil
 import pytest
 
 from rackstream.localnet.anvil import rpc
+from tests.support.recorded import books, record, records, terminal  # noqa: F401
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -15,7 +15,6 @@ import pytest
 from ape import chain
 
 from scripts._toolchain.environment import SUPPORTED, version_of
-from tests.support.recorded import books, record, records, terminal  # noqa: F401
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "api" / "rackstream"
