@@ -38,14 +38,16 @@ def _zone(_: click.Context, __: click.Parameter, name: str | None) -> ZoneInfo |
         raise click.BadParameter("expected a time zone such as Europe/Berlin or UTC") from None
 
 
-def start_option(*other_flags: str, required: bool = False) -> Callable[[Function], Function]:
+def start_option(
+    flag: str = "--start", *, required: bool = False
+) -> Callable[[Function], Function]:
     """`--start`. In verbs that send, `--from` names an account."""
-    return _hour_option(("--start", *other_flags, "from_epoch"), "Start of the first", required)
+    return _hour_option((flag, "from_epoch"), "Start of the first", required)
 
 
-def end_option(*other_flags: str, required: bool = False) -> Callable[[Function], Function]:
+def end_option(flag: str = "--end", *, required: bool = False) -> Callable[[Function], Function]:
     """`--end`."""
-    return _hour_option(("--end", *other_flags, "until_epoch"), "End of the last", required)
+    return _hour_option((flag, "until_epoch"), "End of the last", required)
 
 
 def _hour_option(
