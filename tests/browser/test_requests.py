@@ -144,7 +144,8 @@ async def test_transaction__node_cannot_repeat_it__failed_without_a_reason(
     # Nothing was earned, so that the claim fails.
     data = market.shares[0].claimFor.encode_input(newcomer).to_0x_hex()
     sent = {"from": holder.address, "to": market.shares[0].address, "data": data, "gas": "0x100000"}
-    tx_hash = networks.active_provider.make_request("eth_sendTransaction", [sent])
+    mined = networks.active_provider.make_request("eth_sendTransactionSync", [sent])
+    tx_hash = mined["transactionHash"]
 
     async def call(*_: object, **__: object) -> bytes:
         raise NodeRefused("eth_call", -32000, "missing trie node")
