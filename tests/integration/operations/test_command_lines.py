@@ -157,13 +157,13 @@ def test_scripts__pledge_claims_and_recovery__leave_all_with_the_new_wallet(
         *(f"distribute --cluster {n}" for n in (1, 2)),
         "quality --cluster 1 --json",
     )
-    assert re.match(r"\$5\.000000 deposited\n0x\w+: balance \$5\.000000\n\Z", deposited)
-    assert "spent $0.000000 of $2.000000, expires 2099-01-01" in authorised
+    assert re.match(r"\$5\.00 deposited\n0x\w+: balance \$5\.00\n\Z", deposited)
+    assert "spent $0.00 of $2.00, expires 2099-01-01" in authorised
     assert re.match(
         r"model llama of 0x\w{40}, id 0x\w{64}\nroyalty: 2\.50 %\nearned in total: \$0", registered
     )
     paid, _, royalty, _ = raised.splitlines()
-    assert paid.startswith("$0.000000 paid to 0x")
+    assert paid.startswith("$0.00 paid to 0x")
     assert re.fullmatch(r"royalty: 2\.50 %, 3\.00 % from 20.*", royalty)
     assert "investors in cluster 1: 1\nin force: no limits\n" in limits
     assert "(--apply): at most 9 investors; countries excluded\n" in limits
