@@ -12,15 +12,6 @@ _ZERO: Final = "The amount must be more than zero."
 _DECIMALS: Final = "The stablecoin {stablecoin} has {decimals} decimals; it must have {required}."
 
 REVERTS: Final[Reverts] = {
-    "ClusterShare_NothingToClaim": NOTHING_TO_CLAIM,
-    "ClusterShare_IncomeFrozen": (
-        "An order has frozen this address and holds its income. The income stays yours."
-    ),
-    "ClusterShare_InvalidPayee": "The share’s own contract cannot be paid. Choose another address.",
-    "HolderDesk_TooLittleGas": (
-        "The transaction had too little gas. Claim again with the gas limit that your wallet"
-        " suggests."
-    ),
     "Waterfall_NotEarning": "Cluster {clusterId} has not gone live, so it cannot have income yet.",
     "Waterfall_ZeroAmount": _ZERO,
     "Waterfall_OverLimit": (
