@@ -202,7 +202,7 @@ def operator_tasks(
                 Actor.KEEPER,
                 "Apply the new specification",
                 "Its reserve terms then count for income that is not distributed yet.",
-                f"rackstream run apply_spec --network NODE --cluster {number} --account YOURS",
+                f"rackstream cluster spec apply {number} --account YOURS",
             )
         )
     return tasks

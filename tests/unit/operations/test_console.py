@@ -22,12 +22,11 @@ from rackstream.chain.views import ProceedsKind
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System, deploy_share
+from rackstream.features.clusters.plans import retire
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.payments.allocations import read_allocations
-from rackstream.operations import clusters
-from rackstream.operations.lifecycle import retirement
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.recorded_income import pay_and_distribute
@@ -221,11 +220,10 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     holder: AccountAPI,
     tmp_path: Path,
 ) -> None:
-    system = market.system
     _stream_for(2 * DAY)
     shown("claim", holder)
     market.life.give_usd(customer, 80 * USD)
-    retirement.retire(system, 1, issuer)
+    market.record.send(issuer, retire, 1)
     market.record.send(customer, plan_proceeds_deposit, 1, 80 * USD, ProceedsKind.SALE, bytes(32))
     market.record.send(customer, plan_proceeds_claim, 1, holder.address)
 
@@ -261,7 +259,7 @@ def test_claim__for_somebody_else__goes_to_their_payee(
     attacker: AccountAPI,
     relayer: AccountAPI,
 ) -> None:
-    share = clusters.share_of(market.system, 1)
+    share = market.system.share_at(market.system.registry.cluster(1).share)
     share.setPayee(relayer, sender=other_holder)
     _stream_for(2 * DAY)
     before = chain.provider.get_nonce(other_holder.address)

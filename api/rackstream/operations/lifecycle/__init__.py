@@ -1,1 +1,0 @@
-"""What happens to a cluster after its start, until its end."""
