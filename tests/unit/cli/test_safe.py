@@ -62,7 +62,7 @@ class Safe:
 
 @pytest.fixture(scope="module")
 def safe(holder, other_holder):
-    web3 = Web3(Web3.HTTPProvider(chain.provider.http_uri))
+    web3 = Web3(Web3.HTTPProvider(chain.provider.http_uri, {"timeout": 60}))
     web3.eth.default_account = holder.address
 
     def deployed(name):
