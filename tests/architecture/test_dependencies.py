@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import sys
 import tomllib
 from collections.abc import Iterable
@@ -13,7 +14,7 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests.architecture.tree import ROOT, python_imports, short
+from tests.architecture.tree import ROOT, python_imports, python_tree, short
 
 SOURCES = (".", "api")
 """Folders that imports start from."""
@@ -82,6 +83,17 @@ def _own_file(module: str) -> Path | None:
     return None
 
 
+@cache
+def _for_types(path: Path) -> set[int]:
+    """The lines that only the type checker runs."""
+    return {
+        line
+        for node in python_tree(path).body
+        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"
+        for line in range(node.lineno, node.end_lineno + 1)
+    }
+
+
 def _packages_reached(extra: str) -> dict[str, str]:
     """The packages that an extra's files import, themselves or through other modules of this
     repository, each with one file that imports it. Imports inside functions count.
@@ -91,7 +103,9 @@ def _packages_reached(extra: str) -> dict[str, str]:
     seen = {*pending, *(() if extra == "demo" else _files_of("operations"))}
     while pending:
         path = pending.pop()
-        for _, module in python_imports(path):
+        for line, module in python_imports(path):
+            if line in _for_types(path):
+                continue
             parents = accumulate(module.split("."), "{}.{}".format)
             own = {file for parent in parents if (file := _own_file(parent)) is not None}
             pending += own - seen

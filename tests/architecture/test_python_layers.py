@@ -111,7 +111,7 @@ PACKAGES = {
     "alembic": ("store",),
     "psycopg": ("store", "dev/localnet/postgres"),
     "fastapi": ("service/web", "oracle", "gateway", "keeper", "web", "kit/web", "features"),
-    "starlette": ("service/web", "ngram", "gateway", "web", "kit/web"),
+    "starlette": ("service/web", "ngram", "gateway", "web", "kit/web", "features"),
     "uvicorn": ("service/web", "ngram"),
     "jinja2": ("web", "kit/web"),
     "matplotlib": ("dev/demo", "dev/scenario"),
@@ -291,7 +291,9 @@ def test_folders__of_the_package__are_small_enough_to_look_through() -> None:
 
 
 def test_inits__but_those_that_export_names__hold_a_docstring_alone() -> None:
-    exporting = {folder / "__init__.py" for folder in EXPORTING}
+    # A feature's file that became a folder offers the same names.
+    split = [*PACKAGE.glob("features/*/commands"), *PACKAGE.glob("features/*/messages")]
+    exporting = {folder / "__init__.py" for folder in (*EXPORTING, *split)}
     wrong = [
         short(path)
         for path in files("api/rackstream", "__init__.py")
@@ -304,7 +306,7 @@ def test_scripts__each__only_name_a_command_of_the_package() -> None:
     def names_a_command(path: Path) -> bool:
         modules = {module for _, module in python_imports(path)}
         is_own = all(module.startswith("rackstream.") for module in modules)
-        return is_own and any(module.endswith(".cli") for module in modules)
+        return is_own and any(module.endswith((".cli", ".old_command")) for module in modules)
 
     assert not [short(path) for path in ROOT.glob("scripts/*.py") if not names_a_command(path)]
 

@@ -13,9 +13,9 @@ from typing import Any, ClassVar, Final
 
 from ape import accounts
 
+from rackstream.dev.localnet import dev_accounts
 from rackstream.features.reporters.plans import disputes
 from rackstream.features.reporters.reader import DisputeState
-from rackstream.localnet import dev_accounts
 from rackstream.types import ClusterId
 from tests.chaos.fault import Fault, Replaying
 from tests.chaos.registry import Act

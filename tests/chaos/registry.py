@@ -15,11 +15,11 @@ from ape import accounts
 
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
+from rackstream.dev.localnet import dev_accounts, reporter_setup
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.cluster_setup import connected
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.features.reporters.plans import disputes, reporters
-from rackstream.localnet import dev_accounts, reporter_setup
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.cluster_setup import connected
-from rackstream.localnet.dev_accounts import Account
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.court import Clerk
 from tests.support.reporting import World

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.localnet import dev_accounts
 from rackstream.types import ClusterId, Epoch
 from tests.chaos.faults import CHANGES
 from tests.chaos.schedule import ANNOUNCED, NOTICE_EPOCHS, OFFSETS, Schedule

@@ -20,11 +20,11 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.postgres import Postgres
+from rackstream.dev.localnet.processes import service_environment
 from rackstream.domain.signing.codec import parse_uint
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.dev_accounts import Account
-from rackstream.localnet.postgres import Postgres
-from rackstream.localnet.processes import service_environment
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 from tests.chaos.registry import Registry
 from tests.chaos.schedule import ACCOUNTS, REPORTERS, Schedule

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.dev_accounts import Account
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import gpu_set_of_trace
 from rackstream.types import ClusterId

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
+from rackstream.dev.localnet import saved_run
+from rackstream.dev.localnet.workspace import Workspace
 from rackstream.domain.payments.published_batches import PublishedBatch
-from rackstream.localnet import saved_run
-from rackstream.localnet.workspace import Workspace
 from tests.compatibility.stored import AGENT, Stored, address, get, until
 
 FIRST_EPOCH, LAST_EPOCH = 499_506, 499_509

@@ -15,7 +15,7 @@ from typing import Protocol
 import psutil
 import pytest
 
-from rackstream.localnet.anvil import rpc
+from rackstream.dev.localnet.anvil import rpc
 from tests.support.recorded import books, record, records, terminal  # noqa: F401
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -63,7 +63,7 @@ class Command:
         for child in psutil.Process(self.process.pid).children(recursive=True):
             try:
                 command = child.cmdline()
-                if "rackstream.localnet.fork_server" in command:
+                if "rackstream.dev.localnet.fork_server" in command:
                     command = [_MODULES.get(child.name().partition("-")[0], "")]
                 if any(Path(part).name == word for part in command):
                     found.append((child.create_time(), child.pid))

@@ -23,10 +23,10 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterShare, MetricsOracle, Waterfall
 from rackstream.chain.views import IncomeKind, MeterReading
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.cluster_setup import MODEL
-from rackstream.localnet.lease_customers import bill_usd6
-from rackstream.localnet.services import is_answering
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import MODEL
+from rackstream.dev.localnet.customers.leases import bill_usd6
+from rackstream.dev.localnet.services import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 from tests.e2e.conftest import ROOT, Command, Start, end_and_look
 

@@ -16,6 +16,9 @@ import pytest_asyncio
 
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.cluster_setup import connected
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
@@ -27,9 +30,6 @@ from rackstream.features.reporters import verification
 from rackstream.features.reporters.plans import disputes
 from rackstream.features.reporters.reader import DisputeState
 from rackstream.features.reporters.verification import Check
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.cluster_setup import connected
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, Epoch
 from tests.support.court import Clerk, Subject

@@ -12,10 +12,10 @@ import pytest_asyncio
 
 from rackstream.chain import deployments
 from rackstream.deployment.system import instance
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import connected
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.reporters.plans import disputes
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.cluster_setup import connected
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS
 from tests.support.court import Clerk

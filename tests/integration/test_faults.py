@@ -12,12 +12,12 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import parse_digest, to_hex
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.samples import Sample, sample_leaf
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
 from rackstream.web.node_states import NodeStateReader

@@ -13,12 +13,12 @@ from rackstream.chain import deployments
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, Waterfall, X402Settler
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.processes import service_environment
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.dev_accounts import Account
-from rackstream.localnet.processes import service_environment
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.reporting import (
     CLUSTER,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.localnet import dev_accounts
+from rackstream.dev.localnet import dev_accounts
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.relay import Forward, Message, Relay
 from tests.support.reporting import FIRST_EPOCH, SECOND_CLUSTER, Stage, World, opened, proposer

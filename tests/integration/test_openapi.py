@@ -18,7 +18,7 @@ from schemathesis.core.result import Ok
 from schemathesis.schemas import APIOperation
 from schemathesis.specs.openapi.checks import positive_data_acceptance
 
-from rackstream.localnet import dev_accounts
+from rackstream.dev.localnet import dev_accounts
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.openapi import schema_of
 from tests.support.reporting import FIRST_EPOCH, Stage, World, opened

@@ -12,11 +12,11 @@ import pytest_asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport
-from rackstream.localnet import dev_accounts
 from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
 from rackstream.oracle.quorum.proposal_validator import REASONS
 from rackstream.store.embedded import EmbeddedPostgres

@@ -11,6 +11,7 @@ import pytest
 import pytest_asyncio
 
 from rackstream.chain.views import ReportHeader
+from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.codec import parse_hex, to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer, recover
@@ -18,7 +19,6 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_start, epoch_win
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.domain.telemetry.samples import SampleSet, SignedBatch
-from rackstream.localnet import dev_accounts
 from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, ClusterId, Digest, Epoch

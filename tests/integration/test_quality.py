@@ -13,12 +13,12 @@ from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.deployments import Deployment
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.dev_accounts import Account
 from rackstream.oracle.queries.revenue_audit import MAX_HOURS
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.chain import contract_releases, release_sources
+from rackstream.chain import contract_releases
+from rackstream.chain.record import release_sources
 
 RELEASES = sorted({*contract_releases.finished(), contract_releases.newest_name()})
 

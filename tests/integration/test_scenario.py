@@ -10,12 +10,12 @@ import pytest
 from rich.console import Console
 
 from rackstream.__main__ import main
-from rackstream.localnet.workspace import Workspace
-from rackstream.scenario.life_chart import draw_outcome
-from rackstream.scenario.plan import USD, LifeEnding, LoanPlan, RentFrom
-from rackstream.scenario.presets import PRESETS
-from rackstream.scenario.run_scenario import live
-from rackstream.scenario.summary import as_json, print_summary
+from rackstream.dev.localnet.workspace import Workspace
+from rackstream.dev.scenario.life_chart import draw_outcome
+from rackstream.dev.scenario.plan import USD, LifeEnding, LoanPlan, RentFrom
+from rackstream.dev.scenario.presets import PRESETS
+from rackstream.dev.scenario.run_scenario import live
+from rackstream.dev.scenario.summary import as_json, print_summary
 
 TROUBLED = replace(
     PRESETS["default"],

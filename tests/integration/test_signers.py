@@ -16,10 +16,10 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
+from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import reporter_registry_domain
 from rackstream.domain.telemetry.reports import possession_message
-from rackstream.localnet import dev_accounts
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, Address, Epoch
 from tests.support.own_node import Node

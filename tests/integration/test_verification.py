@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from rackstream.dev.localnet.cluster_setup import connected
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import InvalidInput, NotFound
 from rackstream.features.reporters import verification
 from rackstream.features.reporters.verification import Check
-from rackstream.localnet.cluster_setup import connected
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.court import Clerk
 from tests.support.reporting import (

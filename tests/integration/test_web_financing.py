@@ -13,8 +13,8 @@ from ape.api import AccountAPI
 
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.platform import Platform
+from rackstream.cli.explorer_files import read_creations
 from rackstream.clock import ManualClock
-from rackstream.features.platform.sources import read_creations
 from rackstream.web.app import create_app
 from tests.support.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
 from tests.support.oracle import ReporterGroup, reporter_keys

@@ -8,7 +8,7 @@ import signal
 import sys
 from pathlib import Path
 
-from rackstream.localnet.dev_accounts import Account
+from rackstream.dev.localnet.dev_accounts import Account
 from tests.support.forked import ForkedProgram
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -24,6 +24,8 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments, Stablecoin, X402Settler
 from rackstream.clock import SystemClock
 from rackstream.deployment.system import RoleHolders, deploy_system
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import connected
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.x402 import Offer, Payment
 from rackstream.domain.signing.codec import parse_address, to_hex
@@ -36,8 +38,6 @@ from rackstream.gateway.x402.exact_scheme import ExactScheme
 from rackstream.gateway.x402.external_settlements import ExternalSettlements
 from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.gateway.x402.refunds import RefundSender
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.cluster_setup import connected
 from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.database import Database

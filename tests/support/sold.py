@@ -5,22 +5,22 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import cast
 
-from rackstream.demo.income import Collection, Income, Settlement
-from rackstream.demo.sales import Sales
-from rackstream.domain.payments.prices import gateway_domain
-from rackstream.domain.payments.receipts import Receipt
-from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.domain.signing.merkle import MerkleTree
-from rackstream.localnet import dev_accounts as actors
-from rackstream.localnet.cluster_setup import (
+from rackstream.dev.demo.income import Collection, Income, Settlement
+from rackstream.dev.demo.sales import Sales
+from rackstream.dev.localnet import dev_accounts as actors
+from rackstream.dev.localnet.cluster_setup import (
     INFERENCE_FUNDS_USD6,
     MODEL,
     PRICE,
     ROYALTY_BPS,
     LocalCluster,
 )
-from rackstream.localnet.inference_customers import Bill, Charged
-from rackstream.localnet.request_plan import RequestPlan
+from rackstream.dev.localnet.customers.inference import Bill, Charged
+from rackstream.dev.localnet.customers.request_plan import RequestPlan
+from rackstream.domain.payments.prices import gateway_domain
+from rackstream.domain.payments.receipts import Receipt
+from rackstream.domain.revenue.payment_trace import ProvenReceipt
+from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import BPS, LOCAL_CHAIN_ID, Address, ClusterId, Digest
 

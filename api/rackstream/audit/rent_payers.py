@@ -9,13 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from rackstream.chain.client import ChainClient
-from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.event_reader import EventReader
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.leases.contract import Leases
 from rackstream.types import Address, ClusterId
 
 
@@ -24,7 +23,7 @@ class RentPayersReader(EventReader):
 
     def __init__(self, client: ChainClient, leases: ContractRecord, cluster_id: ClusterId) -> None:
         super().__init__(client)
-        self._leases = Leases(client, leases.address)
+        self._leases = Contract(client, leases.address, "Leases")
         self._start = leases.block
         self._indexed = (None, word(cluster_id))
 

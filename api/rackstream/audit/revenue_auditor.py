@@ -38,7 +38,6 @@ from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import Oversized, UnknownCluster
-from rackstream.features.leases.contract import Leases
 from rackstream.types import Address, ClusterId, Epoch
 
 PARALLEL: Final = 8
@@ -57,7 +56,7 @@ class RevenueAuditor(EventReader):
         self._payments = InferencePayments(client, deployment.address_of("InferencePayments"))
         self._related = RelatedParties(client, deployment.address_of("RelatedParties"))
         self._payers = PayersReader(client, deployment, self._payments, cluster_id)
-        leases = deployment.find(Leases.ABI)
+        leases = deployment.find("Leases")
         self._rent = None if leases is None else RentPayersReader(client, leases, cluster_id)
         # Income from these contracts is attributed to its real payers.
         self._forwarders = {self._payments.address, *([leases.address] if leases else [])}

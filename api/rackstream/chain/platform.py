@@ -20,9 +20,9 @@ from rackstream.chain.contracts import (
     Stablecoin,
     Waterfall,
 )
-from rackstream.chain.deployed_releases import DeployedReleases
 from rackstream.chain.deployments import SHARE, Deployment
 from rackstream.chain.plan import NEXT_BLOCK, Step
+from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.chain.views import Cluster
 from rackstream.errors import ConfigurationError, Conflict, NotFound, UnknownCluster
 from rackstream.formatting import price

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
 
-from rackstream.chain import recording
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import Plan, Planner, Step, simulate, with_role
 from rackstream.chain.platform import InsufficientFunds, Platform
+from rackstream.chain.record import recording
 from rackstream.chain.transactions import Refusal, refusal_of, with_margin
 from rackstream.chain.views import Log, Receipt
 from rackstream.domain.signing.codec import to_hex

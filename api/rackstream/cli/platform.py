@@ -1,9 +1,38 @@
 """`rackstream platform`, with the verbs that need ape or several features."""
 
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
 from rackstream.cli.deploy import deploy
 from rackstream.cli.status import status
 from rackstream.features.platform.commands import platform
 
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+
 platform.commands = {"deploy": deploy, "status": status, **platform.commands}
 
 __all__ = ["platform"]
+
+
+@platform.reads("export-sources")
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("out/sources"),
+    show_default=True,
+    help="Gets a folder for each contract.",
+)
+async def export_sources(run: Run, out: Path) -> None:
+    """Write what Etherscan and Sourcify need to verify each contract. Sends nothing to them."""
+    from rackstream.cli import explorer_files
+
+    creations, skipped = await explorer_files.read_creations(run.platform)
+    folders = [str(explorer_files.write_files(creation, out)) for creation in creations]
+    for name in skipped:
+        run.warn(f"Skipped {name}: the node has no transaction that created it from a release.")
+    run.show({"folders": folders, "skipped": skipped}, *folders)

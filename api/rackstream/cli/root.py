@@ -55,9 +55,9 @@ COMMANDS: Final = {
     "account": _Entry("cli.account:account"),
     "profile": _Entry("cli.profile:profile"),
     "completion": _Entry("cli.completion:completion"),
-    "demo": _Entry("demo.command:cli", "demo"),
-    "scenario": _Entry("scenario.command:cli", "demo"),
-    "up": _Entry("localnet.command:cli", "demo"),
+    "demo": _Entry("dev.demo.command:cli", "demo"),
+    "scenario": _Entry("dev.scenario.command:cli", "demo"),
+    "up": _Entry("dev.localnet.command:cli", "demo"),
     "console": _Entry("cli.console.shell:cli", "operations"),
     "run": _Entry("cli.legacy.run:cli", "operations"),
 }

@@ -13,11 +13,12 @@ from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
-from rackstream.chain import roles, verification
+from rackstream.chain import roles
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
-from rackstream.chain.verification import Finding, OtherLocalChain
+from rackstream.chain.record import verification
+from rackstream.chain.record.verification import Finding, OtherLocalChain
 from rackstream.chain.views import RATE_SCALE, ClusterStatus
 from rackstream.features.platform.reader import holders_by_role
 from rackstream.features.reporters.messages import next_step

@@ -25,8 +25,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.chain import contract_releases, release_sources
+from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import Release
+from rackstream.chain.record import release_sources
 from rackstream.domain.signing.codec import to_hex
 
 PROJECT: Final = "rackstream"

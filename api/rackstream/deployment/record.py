@@ -1,7 +1,7 @@
 """The deployment record of the chain that ape is connected to, with ape's contracts and accounts.
 
-Verifying and writing a record need no ape: see `rackstream.chain.verification` and
-`rackstream.chain.recording`.
+Verifying and writing a record need no ape: see `rackstream.chain.record.verification` and
+`rackstream.chain.record.recording`.
 """
 
 from __future__ import annotations
@@ -16,15 +16,16 @@ from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain import deployments, recording, verification
+from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
-from rackstream.chain.deployed_releases import DeployedReleases
 from rackstream.chain.deployments import DIRECTORY, ContractRecord, Deployment
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import recording, verification
+from rackstream.chain.record.deployed_releases import DeployedReleases
+from rackstream.chain.record.verification import Finding
 from rackstream.chain.signer import Sent, send_plan
-from rackstream.chain.verification import Finding
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id, query_chain, signer_of
 from rackstream.deployment.system import System, instance

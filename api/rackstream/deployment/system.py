@@ -1,4 +1,4 @@
-"""Deployment of the system, used by `rackstream run deploy`, the tests and the demo.
+"""Deployment of the system, used by `rackstream platform deploy`, the tests and the demo.
 
 1. Deploy a release's contracts in order, TestUsd on local chains and test networks only. Recorded
    contracts are reused.

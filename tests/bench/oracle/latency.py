@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.localnet.anvil import rpc
 from rackstream.types import Epoch
 from tests.bench.oracle.fleet import Fleet
 from tests.bench.oracle.scene import BATCHES, GPUS, RACKS

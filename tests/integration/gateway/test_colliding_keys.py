@@ -10,9 +10,9 @@ import httpx
 import pytest
 
 from rackstream.chain.abi import contract_abi
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.dev_accounts import Account
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.selling import MODEL, USD, Customer, Shop, unmined, until
 

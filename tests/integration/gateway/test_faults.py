@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.localnet.anvil import rpc
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.reporting import Stage
 from tests.support.selling import MODEL, USD, Customer, Shop, until

@@ -10,10 +10,10 @@ import pytest
 
 from rackstream.client.transport import PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.payments.vouchers import Lock
 from rackstream.domain.payments.x402 import Payment, PaymentRequired
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.dev_accounts import Account
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.selling import MODEL, USD, Customer, Shop, balance_of, take_all, until

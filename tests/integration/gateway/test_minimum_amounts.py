@@ -8,10 +8,10 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
+from rackstream.dev.localnet.anvil import rpc
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.payments.x402 import PaymentRequired
 from rackstream.gateway.billing.minimum_amounts import collection_gas
-from rackstream.localnet.anvil import rpc
-from rackstream.localnet.dev_accounts import Account
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.selling import MODEL, USD, Customer, Shop, until
 

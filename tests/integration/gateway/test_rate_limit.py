@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.localnet.dev_accounts import Account
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.selling import MODEL, USD, Shop
 

@@ -14,9 +14,9 @@ from rackstream.chain.abi import contract_abi
 from rackstream.client import Client
 from rackstream.client.receipts import receipts
 from rackstream.client.voucher_channel import Terms
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.published_batches import BatchSummary, PublishedBatch
-from rackstream.localnet.anvil import rpc
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.examples import BATCHES, run_example
 from tests.support.reporting import ROOT

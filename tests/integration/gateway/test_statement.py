@@ -14,9 +14,9 @@ from openpyxl import load_workbook
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import Log
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.errors import NotFound
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
 from rackstream.statement.income_statement import (
     IncomeStatement,
     PaymentKind,

@@ -9,10 +9,10 @@ import httpx
 
 from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, ProvenReceipt
 from rackstream.features.payments.receipts import fetch_receipt
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.anvil import rpc
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.receipts import amount_in
 from tests.support.reporting import CLUSTER

@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl
 from rackstream.chain import contract_releases
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.platform import Platform
-from rackstream.features.platform.sources import read_creations, write_files
+from rackstream.cli.explorer_files import read_creations, write_files
 from rackstream.types import LOCAL_CHAIN_ID
 
 ADMIN = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266"

@@ -13,10 +13,12 @@ from click.testing import CliRunner
 
 from rackstream.chain.roles import name_of
 from rackstream.cli.legacy.run import old_command
-from rackstream.demo.command import cli as demo
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import holders_of
 from rackstream.deployment.system import System
+from rackstream.dev.demo.command import cli as demo
+from rackstream.dev.localnet.command import cli as up
+from rackstream.dev.localnet.options import price_option
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentError, KeyRefused, OutOfRange
 from rackstream.kit.cli.accounts import UnknownAccount
@@ -24,8 +26,6 @@ from rackstream.kit.cli.ape_bridge import signing_account
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.nouns import PlainCommand
 from rackstream.kit.cli.options import SixDecimals, Wallet
-from rackstream.localnet.command import cli as up
-from rackstream.localnet.options import price_option
 from tests.support.commands import Terminal
 
 OWN = "0x00000000000000000000000000000000000000AA"

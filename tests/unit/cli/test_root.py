@@ -27,7 +27,7 @@ INTERNAL = {
 }  # fmt: skip
 
 
-def test_help__names_every_command_once_on_one_screen():
+def test_help__of_the_root__names_every_command_once_on_one_screen():
     text = CliRunner().invoke(rackstream, ["--help"]).output
 
     named = [name for rows in HELP.values() for names in rows for name in names.split(", ")]

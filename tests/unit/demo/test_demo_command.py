@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from click.testing import CliRunner
 
-from rackstream.demo import run
-from rackstream.demo.command import cli
+from rackstream.dev.demo import run
+from rackstream.dev.demo.command import cli
 
 
 @pytest.mark.parametrize(

@@ -17,24 +17,24 @@ from rackstream.chain.views import (
     StreamState,
     WaterfallState,
 )
-from rackstream.demo.equations import Ending, equations_of, operating_cost_usd6
-from rackstream.demo.expected_figures import EpochFigures
-from rackstream.demo.funding import Funding, LoanMovement
-from rackstream.demo.funding_equations import equations_of_offering, exact_interest
-from rackstream.demo.market_result import MarketResult
-from rackstream.demo.scenario import DemoScenario
-from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.features.clusters.offering_terms import SaleTerms
-from rackstream.features.loans.contract import LoanState, LoanTerms
-from rackstream.features.offerings.contract import OfferingTotals, Subscription
-from rackstream.localnet import dev_accounts as actors
-from rackstream.localnet.cluster_setup import (
+from rackstream.dev.demo.equations import Ending, equations_of, operating_cost_usd6
+from rackstream.dev.demo.expected_figures import EpochFigures
+from rackstream.dev.demo.funding import Funding, LoanMovement
+from rackstream.dev.demo.funding_equations import equations_of_offering, exact_interest
+from rackstream.dev.demo.market_result import MarketResult
+from rackstream.dev.demo.scenario import DemoScenario
+from rackstream.dev.localnet import dev_accounts as actors
+from rackstream.dev.localnet.cluster_setup import (
     CUSTOMER_FUNDS_USD6,
     INFERENCE_FUNDS_USD6,
     LocalCluster,
 )
-from rackstream.localnet.lease_customers import bill_usd6
-from rackstream.localnet.local_financing import SUBSCRIPTIONS, TABLE, LocalFinancing
+from rackstream.dev.localnet.customers.leases import bill_usd6
+from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS, TABLE, LocalFinancing
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.offering_terms import SaleTerms
+from rackstream.features.loans.contract import LoanState, LoanTerms
+from rackstream.features.offerings.contract import OfferingTotals, Subscription
 from rackstream.types import Address, ClusterId
 from tests.support.sold import INFERENCE_USD6, TRANSFERRED_USD6, sold
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.demo.expected_figures import (
+from rackstream.dev.demo.expected_figures import (
     EpochFigures,
     expected_figures,
     last_epoch,
     missing_gpu_seconds,
 )
-from rackstream.demo.market import leased_gpus
+from rackstream.dev.demo.market import leased_gpus
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.recordings.gpu_trace import Trace, read_trace
 from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace

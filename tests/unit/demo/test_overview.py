@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from rackstream.demo.equation import equal
-from rackstream.demo.overview import print_overview
+from rackstream.dev.demo.equation import equal
+from rackstream.dev.demo.overview import print_overview
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.offerings.contract import Subscription
 from rackstream.types import ClusterId

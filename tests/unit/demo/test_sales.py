@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from rackstream.demo.sales import Sales, equations_of_sales, summary_of_sales
+from rackstream.dev.demo.sales import Sales, equations_of_sales, summary_of_sales
+from rackstream.dev.localnet import dev_accounts as actors
+from rackstream.dev.localnet.customers.inference import Charged
 from rackstream.domain.payments.prices import Price
-from rackstream.localnet import dev_accounts as actors
-from rackstream.localnet.inference_customers import Charged
 from tests.support.sold import INFERENCE_USD6, TRANSFERRED_USD6, proven, sold
 
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from rackstream.demo.share_loan import principal_down
-from rackstream.demo.share_loan_result import ShareLoanResult
+from rackstream.dev.demo.share_loan import principal_down
+from rackstream.dev.demo.share_loan_result import ShareLoanResult
 from rackstream.types import Address
 
 USD, YEAR = 10**6, 365 * 86_400

@@ -10,15 +10,15 @@ import pytest
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.views import IncomeKind, MeterReading
-from rackstream.demo.scenario import DemoScenario
+from rackstream.dev.demo.scenario import DemoScenario
+from rackstream.dev.localnet import dev_accounts as actors
+from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster, gpus_at_once
+from rackstream.dev.localnet.customers.inference import InferenceCustomers
+from rackstream.dev.localnet.customers.leases import LeaseCustomers, bill_usd6
+from rackstream.dev.localnet.customers.request_plan import RequestPlan
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.localnet import dev_accounts as actors
-from rackstream.localnet.cluster_setup import SHARE, LocalCluster, gpus_at_once
-from rackstream.localnet.inference_customers import InferenceCustomers
-from rackstream.localnet.lease_customers import LeaseCustomers, bill_usd6
-from rackstream.localnet.local_chain import LocalChain
-from rackstream.localnet.local_financing import SUBSCRIPTIONS
-from rackstream.localnet.request_plan import RequestPlan
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 
 FIRST = 480_000

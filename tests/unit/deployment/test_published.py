@@ -11,8 +11,8 @@ from threading import Thread
 import httpx
 import pytest
 
-from rackstream.chain import published
-from rackstream.chain.verification import RecordMismatch
+from rackstream.chain.record import published
+from rackstream.chain.record.verification import RecordMismatch
 from rackstream.deployment.network import query_chain
 from rackstream.deployment.record import Record
 from rackstream.errors import ConfigurationError, DeploymentMalformed

@@ -12,11 +12,12 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.chain import deployments, recording
+from rackstream.chain import deployments
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import ContractRecord, share_key
-from rackstream.chain.recording import created_address
-from rackstream.chain.verification import OtherLocalChain, RecordMismatch
+from rackstream.chain.record import recording
+from rackstream.chain.record.recording import created_address
+from rackstream.chain.record.verification import OtherLocalChain, RecordMismatch
 from rackstream.deployment import record as record_module
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.record import Record

@@ -11,10 +11,11 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.chain import deployments, recording
+from rackstream.chain import deployments
 from rackstream.chain.contract_releases import load
 from rackstream.chain.deployments import MARKET, ContractRecord
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import recording
 from rackstream.chain.roles import REPLACEMENT_ROLE
 from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record

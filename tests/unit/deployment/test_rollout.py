@@ -20,8 +20,8 @@ from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record
 from rackstream.deployment.rollout import granted_so_far, roll_out
 from rackstream.deployment.system import RoleHolders
+from rackstream.dev.localnet import cluster_setup
 from rackstream.errors import DeploymentError
-from rackstream.localnet import cluster_setup
 from tests.support.commands import Terminal
 from tests.support.usd import make_older
 from tests.support.versions import installed, without, without_market
@@ -118,7 +118,7 @@ def test_findings__preview_on_a_chain_that_is_not_local__is_found(
 ) -> None:
     previews = {"Waterfall": record.deployment.contracts["Leases"]}
     deployments.save(tmp_path, replace(record.deployment, previews=previews))
-    monkeypatch.setattr("rackstream.chain.verification.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.chain.record.verification.LOCAL_CHAIN_ID", 1)
 
     assert [(one.key, one.what) for one in Record(tmp_path).findings()] == [
         ("Waterfall", "release")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import httpx
 
+from rackstream.dev.localnet.customers.x402_auth import ExactAuth
 from rackstream.domain.payments.eip3009 import ExactPayment
 from rackstream.domain.payments.x402 import (
     PAYMENT_REQUIRED_HEADER,
@@ -14,7 +15,6 @@ from rackstream.domain.payments.x402 import (
 )
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.localnet.x402_auth import ExactAuth
 from rackstream.types import Address, Signature
 
 PAYER = Signer(b"\x07" * 32)

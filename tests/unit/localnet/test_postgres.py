@@ -9,9 +9,9 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from rackstream.localnet import postgres
-from rackstream.localnet.postgres import Postgres
-from rackstream.localnet.processes import ProcessFailure
+from rackstream.dev.localnet import postgres
+from rackstream.dev.localnet.postgres import Postgres
+from rackstream.dev.localnet.processes import ProcessFailure
 
 
 class Recovering:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from rackstream.dev.localnet.customers.request_plan import MAX_TOKENS, plan_requests
 from rackstream.errors import TableRefused
-from rackstream.localnet.request_plan import MAX_TOKENS, plan_requests
 from rackstream.recordings.files import load_llm_trace
 from rackstream.recordings.request_trace import LlmRequest, LlmTrace
 

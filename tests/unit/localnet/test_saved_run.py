@@ -9,9 +9,9 @@ import pytest
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.localnet import saved_run
-from rackstream.localnet.saved_run import SavedRun, StateRefused
-from rackstream.localnet.workspace import Workspace
+from rackstream.dev.localnet import saved_run
+from rackstream.dev.localnet.saved_run import SavedRun, StateRefused
+from rackstream.dev.localnet.workspace import Workspace
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
 HASH = "0x" + "1" * 64

@@ -8,13 +8,13 @@ from typing import Any, cast
 import pytest
 
 from rackstream.clock import ManualClock
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import SampleBatch, sign_batch
 from rackstream.errors import WrongAgent
-from rackstream.localnet import dev_accounts
-from rackstream.localnet.dev_accounts import Account
 from rackstream.oracle.samples.ingest import Ingest
 from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.database import Database

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rackstream.scenario.exact_model import LifeModel, LoanModel
-from rackstream.scenario.payment_reserve import reserve_results
-from rackstream.scenario.plan import DAY, MONTH_SECONDS, USD, LoanPlan
-from rackstream.scenario.presets import PRESETS
+from rackstream.dev.scenario.exact_model import LifeModel, LoanModel
+from rackstream.dev.scenario.payment_reserve import reserve_results
+from rackstream.dev.scenario.plan import DAY, MONTH_SECONDS, USD, LoanPlan
+from rackstream.dev.scenario.presets import PRESETS
 from tests.model.facility import FacilityModel, Terms, level_payments
 
 STARTER = PRESETS["starter"]

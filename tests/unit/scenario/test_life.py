@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
-from rackstream.localnet.dev_accounts import HOLDERS
-from rackstream.scenario import life, run_scenario
-from rackstream.scenario.offered_cluster import LENDERS, OPERATOR, SUPPLIER, Investor
-from rackstream.scenario.outcome import LifeOutcome
-from rackstream.scenario.payment_reserve import RESERVE_DAYS
-from rackstream.scenario.plan import USD, LifePlan
-from rackstream.scenario.presets import PRESETS
-from rackstream.scenario.scenario_file import parse_plan
-from rackstream.scenario.summary import notes
+from rackstream.dev.localnet.dev_accounts import HOLDERS
+from rackstream.dev.scenario import life, run_scenario
+from rackstream.dev.scenario.offered_cluster import LENDERS, OPERATOR, SUPPLIER, Investor
+from rackstream.dev.scenario.outcome import LifeOutcome
+from rackstream.dev.scenario.payment_reserve import RESERVE_DAYS
+from rackstream.dev.scenario.plan import USD, LifePlan
+from rackstream.dev.scenario.presets import PRESETS
+from rackstream.dev.scenario.scenario_file import parse_plan
+from rackstream.dev.scenario.summary import notes
 from tests.architecture.tree import ROOT
 
 EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from rackstream.dev.scenario.plan import USD, LoanPlan, RentFrom
+from rackstream.dev.scenario.run_scenario import plan_of
+from rackstream.dev.scenario.scenario_file import parse_plan, read_plan
 from rackstream.errors import InvalidInput
-from rackstream.scenario.plan import USD, LoanPlan, RentFrom
-from rackstream.scenario.run_scenario import plan_of
-from rackstream.scenario.scenario_file import parse_plan, read_plan
 from tests.architecture.tree import ROOT
 
 EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]

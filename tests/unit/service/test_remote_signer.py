@@ -15,13 +15,13 @@ from structlog.testing import capture_logs
 
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.chain.views import Fees
+from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain, reporter_registry_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport, Report, possession_message
 from rackstream.errors import SignerRefused, SignerUnavailable, SignerUntrue, Unavailable
-from rackstream.localnet import dev_accounts
 from rackstream.service.transactions import remote_signer
 from rackstream.service.transactions.remote_signer import RemoteSigner
 from rackstream.service.transactions.signers import LocalSigner

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from importlib import import_module
-from importlib.util import find_spec
 from typing import cast
 
 import click
@@ -16,10 +15,6 @@ from rackstream.kit.cli.nouns import SETTINGS, Group
 
 def old_command(name: str) -> click.Command:
     """The command `ape run NAME`."""
-    if find_spec(f"rackstream.operations.commands.{name}"):
-        command: click.Command = import_module(f"rackstream.operations.commands.{name}").cli
-        command.name = name
-        return command
     module = import_module(f"rackstream.cli.legacy.{OLD_SPELLINGS[name].feature}")
     return cast(click.Command, getattr(module, name))
 

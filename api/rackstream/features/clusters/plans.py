@@ -6,10 +6,11 @@ specification through the Vehicle; everything else needs the consent of its offi
 
 from __future__ import annotations
 
-from rackstream.chain import deployments, recording, roles, verification
+from rackstream.chain import deployments, roles
 from rackstream.chain.deployments import SHARE
 from rackstream.chain.plan import Plan, Step, simulate
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import recording, verification
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -50,25 +49,6 @@ async def say_pauses(run: Run) -> None:
             f"{entrance.name}: {f'paused until {utc(until)}' if until else 'open'}",
             pauses=entrances,
         )
-
-
-@platform.reads("export-sources")
-@click.option(
-    "--out",
-    type=click.Path(file_okay=False, path_type=Path),
-    default=Path("out/sources"),
-    show_default=True,
-    help="Gets a folder for each contract.",
-)
-async def export_sources(run: Run, out: Path) -> None:
-    """Write what Etherscan and Sourcify need to verify each contract. Sends nothing to them."""
-    from rackstream.features.platform import sources
-
-    creations, skipped = await sources.read_creations(run.platform)
-    folders = [str(sources.write_files(creation, out)) for creation in creations]
-    for name in skipped:
-        run.warn(f"Skipped {name}: the node has no transaction that created it from a release.")
-    run.show({"folders": folders, "skipped": skipped}, *folders)
 
 
 @dev.sends("mint", signer="the deployer, who owns the test token")

@@ -7,7 +7,7 @@ from typing import Any
 
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.platform import Platform
-from rackstream.chain.verification import past_transaction
+from rackstream.chain.record.verification import past_transaction
 from rackstream.chain.views import PostedCall, ReportHeader
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import recover

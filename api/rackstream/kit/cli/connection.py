@@ -12,12 +12,13 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from rackstream.chain import contract_releases, deployments, verification
+from rackstream.chain import contract_releases, deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import DIRECTORY, Deployment
 from rackstream.chain.networks import require_http
 from rackstream.chain.platform import Platform
+from rackstream.chain.record import verification
 from rackstream.chain.signer import Signer
 from rackstream.errors import ConfigurationError, DeploymentMissing, WrongChain
 from rackstream.kit.cli import accounts, profiles
@@ -167,7 +168,7 @@ async def _folder(connection: Connection, chain_id: int, warn: Callable[[str], N
     """The folder of the record; for a URL, that of its verified copy."""
     if "://" not in connection.deployments:
         return Path(os.path.expanduser(connection.deployments))  # noqa: PTH111, ASYNC240
-    from rackstream.chain.published import verified_folder
+    from rackstream.chain.record.published import verified_folder
 
     client = ChainClient(*connection.urls, chain_id=chain_id)
     try:

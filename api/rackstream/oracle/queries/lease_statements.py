@@ -80,7 +80,7 @@ class LeaseStatements:
         contract = self._reader.contract
         if contract is None:
             raise NotFound(
-                "this reporter's deployment record has no Leases. `rackstream run deploy` adds the"
+                "this reporter's deployment record has no Leases. `rackstream platform deploy` adds the"
                 " contract; then restart the reporter with the new record",
                 value=lease_id,
             )

@@ -8,7 +8,7 @@ import click
 import pytest
 from ape import chain
 
-from rackstream.chain import recording
+from rackstream.chain.record import recording
 from rackstream.chain.views import ClusterStatus
 from rackstream.deployment.record import Record
 from rackstream.domain.signing.codec import to_address

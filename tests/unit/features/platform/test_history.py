@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from rackstream.chain.node import Node
-from rackstream.chain.verification import HistoryMissing
+from rackstream.chain.record.verification import HistoryMissing
 
 
 def forget(monkeypatch, *, blocks):

@@ -8,11 +8,11 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
+from rackstream.dev.localnet import dev_accounts, reporter_setup
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import InvalidInput
 from rackstream.features.reporters.plans import disputes
-from rackstream.localnet import dev_accounts, reporter_setup
 from tests.support.oracle import Figures
 from tests.support.reporters import BOND, Operators, key_of
 from tests.support.scenario import USD, travel_to

@@ -1,0 +1,1 @@
+"""Verifies deployment records, adds contracts to them, and finds their releases."""

@@ -1,0 +1,159 @@
+"""Deployment records that are published at a URL, for investors and other parties without the file.
+
+A record from the network proves nothing by itself: its hashes come with it. Therefore:
+
+1. Download the record. If its server cannot be reached, the verified copy is used.
+2. Compare it with the verified copy. A later record may add contracts, but change none.
+3. Verify what is new on the connected chain: its id, the code at each address, and that each
+   contract was created from the code of a release (`verification.py`).
+4. Keep a verified copy in the user's data folder.
+
+Anybody can deploy the same contracts. That these are the right ones rests on the URL, so the first
+use shows an address to compare.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+import httpx
+from platformdirs import user_data_path
+
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.platform import Platform
+from rackstream.chain.record.verification import RecordMismatch, findings
+from rackstream.errors import (
+    ConfigurationError,
+    DeploymentMalformed,
+    DeploymentMissing,
+    host_of,
+    reason_of,
+)
+
+MAX_BYTES: Final = 16 * 1024 * 1024
+"""Room for the shares of 20,000 clusters."""
+
+MAX_SECONDS: Final = 60
+"""For the whole download."""
+
+_TIMEOUT_SECONDS: Final = 10
+"""For a connection, and between two parts of an answer."""
+
+_OWN_MACHINE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
+
+
+async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], None]) -> Path:
+    """A folder with a verified copy of the record at `url`, for the client's chain.
+
+    Raises ConfigurationError if the record cannot be downloaded and there is no copy, or if it
+    contradicts the copy; DeploymentMalformed; RecordMismatch if it differs from the chain.
+    """
+    folder = _folder_of(url)
+    chain_id = client.chain_id
+    known = _load(folder, chain_id)
+    try:
+        content = _download(url)
+    except (httpx.HTTPError, httpx.InvalidURL) as error:
+        if known is None:
+            raise ConfigurationError(
+                f"the deployment record cannot be downloaded from {host_of(url)}:"
+                f" {reason_of(error)}. Check the URL, or name a folder that has the record with"
+                " --deployments",
+                value=host_of(url),
+            ) from error
+        warn(f"{host_of(url)} does not answer; its last record is used")
+        return folder
+    published = replace(deployments.parse(content, chain_id, host_of(url)), pending=None)
+    if published == known:
+        return folder
+    if known is not None:
+        _require_addition(known, published, url)
+    platform = Platform(client, published)
+    platform.releases.require_complete()
+    if found := await findings(platform):
+        raise RecordMismatch(f"The record from {host_of(url)}", found)
+    deployments.save(folder, published)
+    if known is None:
+        registry = published.address_of("ClusterRegistry")
+        warn(
+            f"The record from {host_of(url)} matches chain {chain_id}. Anybody can deploy such"
+            " contracts: before you pay anything, compare the ClusterRegistry's address with the"
+            f" one that the issuer names, {registry}"
+        )
+    return folder
+
+
+def is_copy(folder: Path) -> bool:
+    """Whether the folder has the copy of a published record, to which nothing may be added."""
+    return folder.is_relative_to(_root())
+
+
+def _root() -> Path:
+    return user_data_path("rackstream") / "records"
+
+
+def _folder_of(url: str) -> Path:
+    return _root() / hashlib.sha256(url.encode()).hexdigest()[:16]
+
+
+def _load(folder: Path, chain_id: int) -> Deployment | None:
+    try:
+        return deployments.load(folder, chain_id)
+    except DeploymentMissing:
+        return None
+
+
+def _download(url: str) -> bytes:
+    """Raises httpx.HTTPError, ConfigurationError for a URL without TLS, DeploymentMalformed."""
+    body = bytearray()
+    deadline = time.monotonic() + MAX_SECONDS
+    with (
+        httpx.Client(
+            timeout=_TIMEOUT_SECONDS,
+            follow_redirects=True,
+            event_hooks={"request": [require_safe]},
+        ) as client,
+        client.stream("GET", url) as response,
+    ):
+        response.raise_for_status()
+        for chunk in response.iter_bytes():
+            body += chunk
+            if len(body) > MAX_BYTES:
+                raise DeploymentMalformed(host_of(url), f"it has more than {MAX_BYTES} bytes")
+            if time.monotonic() > deadline:
+                raise httpx.ReadTimeout(f"more than {MAX_SECONDS} s", request=response.request)
+    return bytes(body)
+
+
+def require_safe(request: httpx.Request) -> None:
+    """Raise ConfigurationError without TLS. Called for every request, also after redirects."""
+    if request.url.scheme != "https" and request.url.host not in _OWN_MACHINE:
+        raise ConfigurationError(
+            f"the deployment record's URL must begin with https://, not {request.url.scheme}://",
+            value=request.url.scheme,
+        )
+
+
+def _require_addition(known: Deployment, published: Deployment, url: str) -> None:
+    """Raise ConfigurationError if a contract that was verified before is changed or missing."""
+    after = _entries(published)
+    changed = [name for name, entry in _entries(known).items() if after.get(name) != entry]
+    if changed:
+        raise ConfigurationError(
+            f"the record from {host_of(url)} has changed since it was verified:"
+            f" {', '.join(changed)}. Deployed contracts never change, so ask the issuer. If it is"
+            f" right, delete {_folder_of(url)}",
+            value=changed,
+        )
+
+
+def _entries(deployment: Deployment) -> dict[str, object]:
+    shares = {f"share of cluster {key}": entry for key, entry in deployment.shares.items()}
+    return {"stablecoin": deployment.stablecoin, **deployment.singletons, **shares}

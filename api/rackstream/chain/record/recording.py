@@ -1,0 +1,151 @@
+"""Adds new contracts to a deployment record, each before the next transaction.
+
+`note_progress` stores the deployer's nonce before a contract is created. If the process is then
+killed, `recover` finds the contract through that nonce, so none is deployed twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+import rlp  # type: ignore[import-untyped]
+
+from rackstream.chain import contract_releases, deployments
+from rackstream.chain.abi import decode, type_of
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contract_releases import Release
+from rackstream.chain.deployments import (
+    PER_CLUSTER,
+    SHARE,
+    ContractRecord,
+    Deployment,
+    PendingRecord,
+    share_key,
+)
+from rackstream.chain.platform import Platform
+from rackstream.chain.record.verification import hash_of
+from rackstream.domain.signing.codec import address_bytes, to_address
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import DeploymentError
+from rackstream.types import Address
+
+
+async def note_progress(platform: Platform, deployer: Address) -> None:
+    """Record that all contracts of `deployer` so far are recorded, and that more may follow."""
+    client = platform.client
+    nonce = await client.nonce_of(deployer)
+    pending = PendingRecord(deployer, nonce, (await client.block()).number)
+    save(platform, replace(platform.deployment, pending=pending))
+
+
+def finish(platform: Platform) -> None:
+    """Record that no more contracts follow."""
+    save(platform, replace(platform.deployment, pending=None))
+
+
+async def recover(platform: Platform) -> list[str]:
+    """Record the contracts that an interrupted run created but did not record; returns their keys.
+
+    1. Compute the address for each of the deployer's nonces since the last recorded contract.
+    2. If there is code, find the block by bisecting the deployer's nonce over blocks.
+    3. Identify the contract by the creation code in its transaction, and decode the arguments.
+    """
+    client, pending = platform.client, platform.deployment.pending
+    if pending is None:
+        return []
+    recovered = []
+    for nonce in range(pending.nonce, await client.nonce_of(pending.deployer)):
+        address = created_address(pending.deployer, nonce)
+        if not await client.code_at(address):
+            continue
+        block = await _block_of(client, pending.deployer, nonce, pending.from_block)
+        transaction = await _transaction_of(client, pending.deployer, nonce, block)
+        data = bytes.fromhex(transaction["input"].removeprefix("0x"))
+        if key := await add_created(platform, address, block, transaction["hash"], data):
+            recovered.append(key)
+    finish(platform)
+    return recovered
+
+
+async def add_created(
+    platform: Platform, address: Address, block: int, tx_hash: str, data: bytes
+) -> str | None:
+    """Record the contract that a transaction with this input created; returns its key, or None if
+    it does not belong in the record."""
+    deployment = platform.deployment
+    for name, release in _candidates(platform):
+        released = release.contracts[name]
+        # Vehicles and facilities are not recorded: the registry leads to them.
+        if name in PER_CLUSTER - {SHARE} or deployment.find(name):
+            continue
+        if not data.startswith(released.creation_code):
+            continue
+        values = decode(list(map(type_of, released.inputs)), data[len(released.creation_code) :])
+        # The third argument of a share is its cluster.
+        key = share_key(values[2]) if name == SHARE else name
+        if key not in deployment.released:
+            arguments = dict(zip((part["name"] for part in released.inputs), values, strict=True))
+            code_hash = hash_of(await platform.client.code_at(address))
+            entry = ContractRecord(
+                address, block, tx_hash, arguments, released.source_hash, code_hash, release.name
+            )
+            _add(platform, key, entry)
+            return key
+    return None
+
+
+def save(platform: Platform, deployment: Deployment) -> None:
+    """Replace the platform's record. Raises ConfigurationError if it is only a copy."""
+    deployments.save(platform.own_directory(), deployment)
+    platform.deployment = deployment
+
+
+def created_address(deployer: Address, nonce: int) -> Address:
+    """The address of the contract that the transaction with this nonce creates."""
+    return to_address(keccak256(rlp.encode([address_bytes(deployer), nonce]))[12:])
+
+
+def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:
+    """Contracts that a new one can be: those of this deployment first, then of any release."""
+    yield from platform.releases.by_name().items()
+    for release in map(contract_releases.load, reversed(contract_releases.finished())):
+        yield from ((name, release) for name in release.contracts)
+
+
+def _add(platform: Platform, key: str, entry: ContractRecord) -> None:
+    deployment = platform.deployment
+    if key.startswith(SHARE):
+        cluster_id = int(key.partition(":")[2])
+        changed = replace(deployment, shares={**deployment.shares, cluster_id: entry})
+    else:
+        changed = replace(deployment, contracts={**deployment.contracts, key: entry})
+    save(platform, replace(changed, stablecoin=entry.address) if key == "TestUsd" else changed)
+
+
+async def _block_of(client: ChainClient, deployer: Address, nonce: int, after: int) -> int:
+    """The block in which `deployer` used `nonce`: the first after which its nonce is higher."""
+    low, high = after, (await client.block()).number
+    while low < high:
+        middle = (low + high) // 2
+        if await client.nonce_of(deployer, hex(middle)) > nonce:
+            high = middle
+        else:
+            low = middle + 1
+    return low
+
+
+async def _transaction_of(
+    client: ChainClient, deployer: Address, nonce: int, block: int
+) -> Mapping[str, str]:
+    whole = await client.request("eth_getBlockByNumber", [hex(block), True])
+    for transaction in whole["transactions"] if whole else ():
+        if (
+            transaction["from"].lower() == deployer.lower()
+            and int(transaction["nonce"], 16) == nonce
+        ):
+            return dict(transaction)
+    raise DeploymentError(
+        f"the node has no transaction with nonce {nonce} of {deployer} in block {block}: an"
+        " unrecorded contract cannot be identified. Try another node."
+    )

@@ -1,0 +1,118 @@
+"""The files that Etherscan and Sourcify need to verify a deployment. Nothing is sent to them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlencode
+
+from rackstream.chain import contract_releases
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.platform import Platform
+from rackstream.chain.record import release_sources
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.offerings.contract import Offering, Vehicle
+from rackstream.types import Address
+
+
+@dataclass(frozen=True, slots=True)
+class Creation:
+    """How a contract was created from a release. `arguments` is ABI-encoded hex without 0x."""
+
+    name: str
+    address: Address
+    release: str
+    arguments: str
+    tx_hash: str
+
+
+async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]:
+    """The recorded contracts, Vehicles and facilities; and those that no transaction of their own
+    created from a release, which cannot be exported.
+    """
+    found, skipped = [], []
+    async for name, address, block, tx_hash in _contracts(platform):
+        # Nodes keep old blocks longer than their index of transactions.
+        whole = await platform.client.request("eth_getBlockByNumber", [hex(block), True])
+        transactions = whole["transactions"] if whole else []
+        code = next((sent["input"] for sent in transactions if sent["hash"] == tx_hash), "")
+        for release in contract_releases.finished():
+            released = contract_releases.load(release).contracts.get(name)
+            if released is not None and code.startswith(prefix := to_hex(released.creation_code)):
+                found.append(Creation(name, address, release, code.removeprefix(prefix), tx_hash))
+                break
+        else:
+            skipped.append(f"{name} at {address}: block {block} has no creation from a release")
+    return found, skipped
+
+
+def write_files(creation: Creation, directory: Path) -> Path:
+    """Write a contract's folder, and return it.
+
+    `sourcify.json` and `etherscan.form` are the bodies of their API requests. `standard-input.json`
+    and `contract.json` are for the forms on their websites.
+    """
+    sources = release_sources.load(creation.release)
+    standard_input = sources.input_of(creation.name)
+    identifier = f"{sources.path_of(creation.name)}:{creation.name}"
+    fields = {
+        "contractaddress": creation.address,
+        "contractname": identifier,
+        "compilerversion": f"v{sources.compiler_version}",
+        "codeformat": "solidity-standard-json-input",
+        "constructorArguments": creation.arguments,
+    }
+    sourcify = {
+        "stdJsonInput": standard_input,
+        "compilerVersion": sources.compiler_version,
+        "contractIdentifier": identifier,
+        "creationTransactionHash": creation.tx_hash,
+    }
+    folder = directory / f"{creation.name}-{creation.address}"
+    folder.mkdir(parents=True, exist_ok=True)
+    for name, text in {
+        "standard-input.json": json.dumps(standard_input),
+        "contract.json": json.dumps(fields, indent=2),
+        "sourcify.json": json.dumps(sourcify),
+        "etherscan.form": urlencode({**fields, "sourceCode": json.dumps(standard_input)}),
+    }.items():
+        (folder / name).write_text(text)
+    return folder
+
+
+async def _contracts(platform: Platform) -> AsyncIterator[tuple[str, Address, int, str]]:
+    """Each contract's name and address, and the block and transaction that created it."""
+    deployment = platform.deployment
+    shares = [("ClusterShare", share) for share in deployment.shares.values()]
+    for name, record in [*deployment.singletons.items(), *shares]:
+        yield name, record.address, record.block, record.tx_hash
+    async for name, address in _financing(platform):
+        # The constructor emits the first of these events.
+        logs = platform.client.past_logs(
+            addresses=[address],
+            topics=[platform.contract(name, address).abi.events["AuthorityUpdated"].topic],
+            from_block=platform.block_of("Offering"),
+            to_block=(await platform.client.block()).number,
+        )
+        if (log := await anext(logs, None)) is not None:
+            yield name, address, log.block_number, to_hex(log.tx_hash)
+
+
+async def _financing(platform: Platform) -> AsyncIterator[tuple[str, Address]]:
+    """The Vehicles and facilities of all clusters. Records do not have them."""
+    if platform.deployment.find("Offering") is None:
+        return
+    for cluster_id in range(1, await platform.registry.cluster_count() + 1):
+        issuer = await platform.registry.read("issuerOf", cluster_id)
+        offered_by = (await platform.get(Offering).totals_of(cluster_id)).vehicle
+        for address in sorted({issuer, offered_by} - {ZERO_ADDRESS}):
+            # An issuer may be a wallet or another contract.
+            with suppress(ContractReverted, UndecodableAnswer):
+                facilities = await Vehicle(platform.client, address).facilities()
+                yield "Vehicle", address
+                for facility in facilities:
+                    yield "Facility", facility

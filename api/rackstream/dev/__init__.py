@@ -1,0 +1,1 @@
+"""For trying Rackstream out on one machine: the local system, the demo, scenarios."""

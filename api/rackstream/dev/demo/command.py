@@ -1,0 +1,100 @@
+"""`rackstream demo` (in a checkout `make demo`): replays a GPU cluster's life on this machine.
+
+It runs the real contracts and services: a chain, a database, four reporters, agents, a gateway and
+a model's server. At the end it prints a one-screen summary, and writes a chart, the figures as JSON
+and a full report to the folder `--out`. The exit status is 0 only if all equations hold.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from rackstream.dev.localnet.options import (
+    price_option,
+    requests_layout_option,
+    requests_option,
+    trace_layout_option,
+)
+from rackstream.formatting import exact_dollars
+from rackstream.kit.cli.options import InputFile
+from rackstream.tables.layout import Layout
+from rackstream.types import UINT32_MAX
+
+DEFAULT_OUTPUT = Path("out/demo")
+
+
+@click.command()
+@click.option(
+    "--trace",
+    type=InputFile(),
+    help="GPU telemetry: a table with times, utilisation and GPUs. Default: a synthetic trace.",
+)
+@click.option(
+    "--epochs", type=click.IntRange(min=1), help="Replay only this many hours of the trace."
+)
+@requests_option
+@trace_layout_option
+@requests_layout_option
+@click.option(
+    "--requests-an-hour",
+    "an_hour",
+    type=click.IntRange(1, 10_000),
+    default=50,
+    show_default=True,
+    help="Average number of requests per replayed hour, selected evenly from the file.",
+)
+@price_option
+@click.option(
+    "--market/--no-market",
+    "has_market",
+    default=None,
+    help="Lease GPUs, sell shares and borrow against shares through the market's contracts. Lessees"
+    " prepay 40 per cent of --price for each GPU-hour, busy or not; outages are refunded. Default:"
+    " with the market, unless --price is given.",
+)
+@click.option(
+    "--out",
+    "output",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=DEFAULT_OUTPUT,
+    show_default=True,
+    help="Folder for logs, chart, summary and report.",
+)
+@click.option("--full", "is_full", is_flag=True, help="Print every table of the report too.")
+def cli(
+    trace: Path | None,
+    epochs: int | None,
+    requests: Path | None,
+    trace_layout: Layout,
+    requests_layout: Layout,
+    an_hour: int,
+    price_usd6: int,
+    has_market: bool | None,
+    output: Path,
+    is_full: bool,
+) -> None:
+    """Tokenise a GPU cluster, measure it, sell its inference and stream income to its holders."""
+    from rackstream.dev.demo.run import DemoOptions, run
+
+    if has_market is None:
+        # --price alone is promised to bill busy GPU time.
+        source = click.get_current_context().get_parameter_source("price_usd6")
+        has_market = source is ParameterSource.DEFAULT
+    rent_usd6 = price_usd6 * 40 // 100 if has_market else None
+    if rent_usd6 is not None and not 1 <= rent_usd6 <= UINT32_MAX:
+        raise click.BadParameter(
+            f"it makes a rent of {exact_dollars(rent_usd6)} a GPU-hour, which must be"
+            f" {exact_dollars(1)} to {exact_dollars(UINT32_MAX)}",
+            param_hint="--price",
+        )
+    options = DemoOptions(
+        trace, requests, epochs, an_hour, price_usd6, rent_usd6, trace_layout, requests_layout
+    )
+    raise SystemExit(run(options, output, is_full=is_full))
+
+
+if __name__ == "__main__":
+    cli()

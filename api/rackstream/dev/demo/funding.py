@@ -1,0 +1,117 @@
+"""Reads the books of the offering and the loan from the contracts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Stablecoin
+from rackstream.chain.views import Block
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import LocalCluster
+from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS, LocalFinancing
+from rackstream.domain.signing.codec import json_integer
+from rackstream.features.loans.contract import Facility, LoanState
+from rackstream.features.offerings.contract import Offering, OfferingTotals, Subscription
+from rackstream.types import Address
+
+WITHOUT_SHARES = (dev_accounts.REFUSED_INVESTOR, dev_accounts.REFUNDED_INVESTOR)
+
+
+@dataclass(frozen=True)
+class LoanMovement:
+    """A deposit, or a booked payment of the waterfall, at a Unix second."""
+
+    at: int
+    lent_usd6: int = 0
+    booked_usd6: int = 0
+
+
+@dataclass(frozen=True)
+class Funding:
+    """The final state of the offering and the loan.
+
+    Attributes:
+        due_usd6: Interest and principal that have fallen due, paid or not.
+        unclaimed: The lenders' money in the facility, in 2⁻⁷² × 10⁻⁶ dollars.
+        balances: Stablecoin of the contracts, the supplier, the lenders and WITHOUT_SHARES.
+    """
+
+    financing: LocalFinancing
+    totals: OfferingTotals
+    subscriptions: Mapping[Address, Subscription]
+    loan: LoanState
+    movements: tuple[LoanMovement, ...]
+    debt_usd6: int
+    due_usd6: int
+    unclaimed: int
+    balances: Mapping[Address, int]
+
+    @property
+    def holders_refunded_usd6(self) -> int:
+        """What investors with shares got back for GPUs that were not accepted."""
+        return sum(one.refunded_usd6 for one in self.subscriptions.values() if one.is_allotted)
+
+    def to_json(self) -> dict[str, Any]:
+        """Its part of `summary.json`."""
+        totals, loan, price = self.totals, self.loan, self.financing.terms.price_usd6
+        offering = {
+            "sharePriceUsd6": price,
+            "issuedWholeShares": totals.issued_shares,
+            "subscribedUsd6": totals.subscribed_shares * price,
+            "releasedUsd6": totals.released_usd6,
+            "refundedUsd6": totals.refunded_usd6,
+            "escrowUsd6": totals.escrow_usd6,
+            "acceptedGpus": totals.accepted_gpus,
+        }
+        debt = {
+            "rateBps": loan.terms.rate_bps,
+            "lentUsd6": loan.lent_usd6,
+            "interestUsd6": loan.interest_usd6,
+            "paidUsd6": loan.booked_usd6,
+            "claimedUsd6": loan.claimed_usd6,
+            "debtUsd6": self.debt_usd6,
+        }
+        return {
+            name: {key: json_integer(value) for key, value in figures.items()}
+            for name, figures in (("offering", offering), ("loan", debt))
+        }
+
+
+async def funding_of(
+    client: ChainClient, opened: LocalCluster, financing: LocalFinancing, newest: Block
+) -> Funding:
+    """Read the books as of one block. Raises Unavailable or ChainError."""
+    offering, facility = Offering(client, financing.offering), Facility(client, financing.facility)
+    stablecoin, block = Stablecoin(client, opened.stablecoin), newest.number
+    movements = []
+    for event in await facility.events(
+        ["Lent", "ServiceBooked"], from_block=opened.start_block, to_block=block
+    ):
+        at, amount = (await client.block(event.log.block_number)).time, event.fields["amountUsd6"]
+        is_lent = event.name == "Lent"
+        movements.append(LoanMovement(at, amount if is_lent else 0, 0 if is_lent else amount))
+    parties = (dev_accounts.SUPPLIER, *dev_accounts.LENDERS, *WITHOUT_SHARES)
+    owners = [financing.offering, financing.vehicle, financing.facility]
+    owners += [one.address for one in parties]
+    return Funding(
+        financing=financing,
+        totals=await offering.totals_of(opened.cluster_id, block=block),
+        subscriptions={
+            one.address: await offering.subscription_of(opened.cluster_id, one.address, block=block)
+            for one in (*SUBSCRIPTIONS, *WITHOUT_SHARES)
+        },
+        loan=await facility.loan(block=block),
+        movements=tuple(movements),
+        debt_usd6=await facility.debt_usd6(block=block),
+        due_usd6=await facility.service_due_usd6(newest.time, block=block),
+        unclaimed=sum(
+            [
+                await facility.read("earned", one.address, block=block)
+                for one in dev_accounts.LENDERS
+            ]
+        ),
+        balances={owner: await stablecoin.balance_of(owner, block=block) for owner in owners},
+    )

@@ -1,0 +1,162 @@
+"""The equations of the offering and the loan: the invariants in tests/invariant/finance/README.md,
+except that of winding up, which `rackstream scenario default` checks.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from fractions import Fraction
+from itertools import pairwise
+
+from rackstream.chain.views import EARNED_SCALE
+from rackstream.dev.demo.equation import Equation, at_most, equal
+from rackstream.dev.demo.expected_figures import EpochFigures
+from rackstream.dev.demo.funding import WITHOUT_SHARES, Funding, LoanMovement
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.local_financing import (
+    OFFERED_SHARES,
+    RATE_BPS,
+    REFUNDED_SHARES,
+    SUBSCRIPTIONS,
+    TABLE,
+)
+from rackstream.domain.revenue.debt_service import YEAR_SECONDS, DebtService, hardware_value_down
+from rackstream.types import BPS, EPOCH_SECONDS
+
+_MIN_AVAILABLE = Fraction(95, 100)
+_MAX_LOAN_TO_VALUE = Fraction(65, 100)
+
+
+def equations_of_offering(
+    funding: Funding, gpus: int, hours: Iterable[EpochFigures], supply: int
+) -> list[Equation]:
+    """`hours` are the figures of the trace, `supply` is the share's."""
+    financing, totals, balances = funding.financing, funding.totals, funding.balances
+    price, issued = financing.terms.price_usd6, sum(SUBSCRIPTIONS.values())
+    has_passed = any(one.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for one in hours)
+    earned = Fraction(BPS if has_passed else financing.terms.on_order_bps, BPS)
+    subscriptions = funding.subscriptions.values()
+    kept = Fraction(totals.released_usd6, issued)
+    fair = [
+        one
+        for one in subscriptions
+        if one.refunded_usd6
+        == one.shares * price - (math.ceil(one.shares * kept) if one.is_allotted else 0)
+    ]
+    refunded = sum(one.refunded_usd6 for one in subscriptions)
+    return [
+        equal(
+            "stablecoin in the offering = subscribed − refunded − released",
+            OFFERED_SHARES * price - refunded - totals.released_usd6,
+            balances[financing.offering],
+        ),
+        equal(
+            "shares in issue = shares paid for and allotted",
+            sum(one.shares for one in subscriptions if one.is_allotted) * SHARE,
+            supply,
+        ),
+        equal(
+            "GPUs accepted = all if 95 % were available in an hour of the trace, else none",
+            gpus if has_passed else 0,
+            totals.accepted_gpus,
+        ),
+        equal(
+            "released = price of the issued shares × (part on order + the rest if accepted)",
+            math.floor(issued * price * earned),
+            totals.released_usd6,
+        ),
+        equal(
+            "investors refunded what they paid less their part of what was released",
+            len(subscriptions),
+            len(fair),
+        ),
+        equal(
+            "stablecoin of the refused and the refunded investor = what they came with",
+            len(WITHOUT_SHARES) * REFUNDED_SHARES * price,
+            sum(balances[one.address] for one in WITHOUT_SHARES),
+        ),
+        at_most(
+            "left in escrow after the delivery date: less than a unit per investor",
+            len(SUBSCRIPTIONS) - 1,
+            totals.escrow_usd6,
+        ),
+        equal(
+            "stablecoin of the supplier = released + lent",
+            totals.released_usd6 + funding.loan.lent_usd6,
+            balances[dev_accounts.SUPPLIER.address],
+        ),
+        equal("stablecoin in the Vehicle", 0, balances[financing.vehicle]),
+    ]
+
+
+def equations_of_loan(
+    funding: Funding, opened: LocalCluster, now: int, assigned_usd6: int, dues_usd6: Sequence[int]
+) -> list[Equation]:
+    """`assigned_usd6` is the waterfall's line for lenders, `dues_usd6` what had fallen due at each
+    snapshot."""
+    financing, loan, balances = funding.financing, funding.loan, funding.balances
+    lent = sum(one.lent_usd6 for one in funding.movements)
+    lent_at = max((one.at for one in funding.movements if one.lent_usd6), default=now)
+    incurred = lent + math.ceil(exact_interest(funding.movements, now))
+    scheduled = DebtService(lent, RATE_BPS, lent_at, TABLE).scheduled_down(now)
+    wallets = sum(balances[one.address] for one in dev_accounts.LENDERS)
+    return [
+        at_most(
+            "lent ≤ 65 % of the accepted GPUs' value, and ≤ what shares left of their price",
+            _lendable_usd6(funding, opened, lent_at),
+            lent,
+        ),
+        equal(
+            "debt = lent + exact interest, rounded up − the waterfall's line for lenders",
+            incurred - assigned_usd6,
+            funding.debt_usd6,
+        ),
+        equal(
+            "fallen due = lent + exact interest, rounded up − principal left by the schedule",
+            incurred - scheduled,
+            funding.due_usd6,
+        ),
+        equal(
+            "snapshots at which less had fallen due than before",
+            0,
+            sum(after < before for before, after in pairwise(dues_usd6)),
+        ),
+        equal(
+            "booked − claimed = lenders' unclaimed money + remainder, in 2⁻⁷² units",
+            (loan.booked_usd6 - loan.claimed_usd6) * EARNED_SCALE,
+            funding.unclaimed + loan.remainder,
+        ),
+        equal(
+            "stablecoin of lenders and facility = not lent + the waterfall's line for lenders",
+            financing.principal_usd6 - lent + assigned_usd6,
+            wallets + balances[financing.facility],
+        ),
+    ]
+
+
+def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
+    """All interest until a Unix second, in 10⁻⁶ dollars. Payments cover interest first; unpaid
+    interest bears none."""
+    interest, principal, balance = Fraction(0), 0, 0
+    for one, following in pairwise([*movements, LoanMovement(until)]):
+        balance += one.lent_usd6 - one.booked_usd6
+        principal = min(principal + one.lent_usd6, balance + math.ceil(interest))
+        interest += Fraction(principal * RATE_BPS * (following.at - one.at), BPS * YEAR_SECONDS)
+    return interest
+
+
+def _lendable_usd6(funding: Funding, opened: LocalCluster, at: int) -> int:
+    totals, price = funding.totals, opened.term("pricePaidUsd6")
+    value = hardware_value_down(
+        price,
+        accepted=totals.accepted_gpus,
+        planned=totals.planned_gpus,
+        age_seconds=at - opened.first_epoch * EPOCH_SECONDS,
+        life_seconds=opened.term("depreciationLifeSeconds"),
+    )
+    unpaid = price - totals.issued_shares * funding.financing.terms.price_usd6
+    return min(
+        math.floor(value * _MAX_LOAN_TO_VALUE), unpaid * totals.accepted_gpus // totals.planned_gpus
+    )

@@ -1,0 +1,161 @@
+"""The demo's market: GPUs are leased, and shares sold, through the market's contracts.
+
+1. Before the first hour, each customer rents a third of the GPUs that run from the start, for all
+   hours, and pays in advance. One GPU stays unleased, for the gateway.
+2. After each hour the reporters state what each lease lacked. The trace's gaps are the outages.
+   The contract refunds them, and the rest of the rent goes to the waterfall.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from functools import partial
+
+import httpx
+
+from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare, Stablecoin
+from rackstream.chain.deployments import Deployment
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.domain.leases.lease_statement import leases_domain
+from rackstream.errors import NoStatement
+from rackstream.features.leases.contract import LeaseOffer
+from rackstream.features.leases.reader.book import LeaseReader
+from rackstream.features.leases.reader.statements import AgreedStatement, StatementCollector
+from rackstream.features.trades.contract import ShareOffer, share_market_in
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.recordings.gpu_trace import Trace, TraceSeries
+from rackstream.types import Epoch
+
+SELLER, BUYER = dev_accounts.HOLDERS[0], dev_accounts.HOLDERS[4]
+TRADED_SHARES = 50_000
+"""Whole shares, at the price of the offering."""
+
+_MAX_LEASED_GPUS = 3_000
+"""A third of their ids fit into one transaction of `LocalChain`."""
+_PATIENCE_SECONDS = 180.0
+_POLL_SECONDS = 0.05
+
+
+def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
+    """The GPUs of each lease. A cluster of fewer than four GPUs has fewer than three leases."""
+    start_ms, customers = trace.start_ms, len(dev_accounts.CUSTOMERS)
+    running = [one for one in trace.series if one.from_ms <= start_ms + one.interval_ms]
+    leased = running[: min(gpu_count - 1, _MAX_LEASED_GPUS)]
+    return [leased[first::customers] for first in range(min(customers, len(leased)))]
+
+
+class DemoMarket:
+    """Acts for operator, lessees, keeper, seller and buyer. `rent_usd6` is for a GPU-hour."""
+
+    def __init__(
+        self,
+        opened: LocalCluster,
+        chain: LocalChain,
+        deployment: Deployment,
+        trace: Trace,
+        rent_usd6: int,
+        http: httpx.AsyncClient,
+        reporter_urls: Sequence[str],
+    ) -> None:
+        self.trace, self.rent_usd6 = trace, rent_usd6
+        self.gpus = leased_gpus(trace, opened.term("gpuCount"))
+        self.paid_usd6 = 0
+        """The rent that was passed to the waterfall."""
+        self._opened, self._chain, self._deployment = opened, chain, deployment
+        leases = LeaseReader(chain.client, deployment).contract
+        shares = share_market_in(chain.client, deployment)
+        assert leases is not None, "a local deployment has Leases"
+        assert shares is not None, "a local deployment has a ShareMarket"
+        self.contract, self._shares = leases, shares
+        self._stablecoin = Stablecoin(chain.client, opened.stablecoin)
+        domain = leases_domain(opened.chain_id, leases.address)
+        self._collector = StatementCollector(http, reporter_urls, domain)
+
+    async def rent(self, hours: int) -> None:
+        """Offer, rent and place the GPUs. The cluster's first hour must not have begun."""
+        if not self.gpus:
+            return
+        operator, first = dev_accounts.operator(), self._opened.first_epoch
+        offer = LeaseOffer(
+            maker=operator.address,
+            taker=ZERO_ADDRESS,
+            cluster_id=self._opened.cluster_id,
+            gpus=sum(map(len, self.gpus)),
+            price_usd6_per_gpu_hour=self.rent_usd6,
+            from_epoch=Epoch(first),
+            until_epoch=Epoch(first + hours),
+            min_hours=hours,
+            end_fee_bps=0,
+            terms_hash=bytes(32),
+            expires_at=await self._chain.now() + SECONDS_A_DAY,
+            salt=0,
+        )
+        await self._chain.call(operator, self.contract, "post", offer)
+        for number, gpus in enumerate(self.gpus):
+            lessee, price = (
+                dev_accounts.CUSTOMERS[number].signer,
+                len(gpus) * hours * self.rent_usd6,
+            )
+            await self._chain.call(
+                lessee, self._stablecoin, "approve", self.contract.address, price
+            )
+            await self._chain.call(
+                lessee, self.contract, "rent", offer, len(gpus), first, first + hours
+            )
+            ids = sorted(one.gpu_id for one in gpus)
+            await self._chain.call(operator, self.contract, "place", number + 1, ids, b"")
+        await self._chain.checkpoint()
+
+    async def settle(self, epoch: int) -> None:
+        """Settle a final hour of all leases, and pass its rent on. Raises NoStatement."""
+        keeper, cluster_id = dev_accounts.keeper(), self._opened.cluster_id
+        for lease in await self._chain.retry(self.leases):
+            agreed = await self._statement(lease, Epoch(epoch + 1))
+            await self._chain.call(
+                keeper, self.contract, "settle", agreed.statement, agreed.signatures
+            )
+        if due := await self._chain.retry(partial(self.contract.read, "dueUsd6", cluster_id)):
+            await self._chain.call(keeper, self.contract, "passRent", cluster_id)
+            self.paid_usd6 += due
+
+    async def leases(self) -> list[GpuLease]:
+        """All leases, read from the start: a restarted node has other blocks."""
+        book = await LeaseReader(self._chain.client, self._deployment).book()
+        return list(book.leases.values())
+
+    async def trade(self, price_usd6: int) -> None:
+        """SELLER offers TRADED_SHARES at this price, and BUYER takes them."""
+        market, units = self._shares, TRADED_SHARES * SHARE
+        offer = ShareOffer(
+            maker=SELLER.address,
+            taker=ZERO_ADDRESS,
+            cluster_id=self._opened.cluster_id,
+            is_sale=True,
+            shares=units,
+            min_shares=units,
+            price_usd6=price_usd6,
+            expires_at=await self._chain.now() + SECONDS_A_DAY,
+            salt=0,
+        )
+        share, amount = ClusterShare(market.client, self._opened.share), TRADED_SHARES * price_usd6
+        await self._chain.call(SELLER.signer, share, "approve", market.address, units)
+        await self._chain.send(SELLER.signer, market.address, market.encode_post(offer))
+        await self._chain.call(BUYER.signer, self._stablecoin, "approve", market.address, amount)
+        await self._chain.send(BUYER.signer, market.address, market.encode_take(offer, units))
+
+    async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
+        """Ask until a quorum has seen the hour's report: reporters can be behind, or restarting."""
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        reporters = [one.address for one in dev_accounts.REPORTERS]
+        while True:
+            try:
+                return await self._collector.collect(lease, until_epoch, reporters)
+            except NoStatement:
+                if time.monotonic() > deadline:
+                    raise
+            await asyncio.sleep(_POLL_SECONDS)

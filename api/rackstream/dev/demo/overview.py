@@ -1,0 +1,215 @@
+"""The demo's result on one screen; `report.py` has the tables behind it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from rich.console import Console
+from rich.markup import escape
+from rich.table import Table
+
+from rackstream.dev.demo.equation import Equation
+from rackstream.dev.demo.market import BUYER, SELLER
+from rackstream.dev.demo.report import (
+    DemoResult,
+    earned_usd6,
+    gpus_in_words,
+    paid_usd6,
+    tenths,
+    totals_of,
+)
+from rackstream.dev.demo.share_loan import BORROWER
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.customers.request_plan import MAX_TOKENS
+from rackstream.dev.localnet.local_financing import PERIODS
+from rackstream.formatting import add_up_in_cents, dollars, exact_dollars, percent
+from rackstream.types import BPS
+
+WIDTH = 80
+"""Columns at most, however wide the terminal is."""
+
+_EARNERS = {
+    "operator": ("operator", "power and running costs"),
+    "escrowed": ("in escrow", "for the operator, until its costs are final"),
+    "lenders": ("lenders", "interest and principal"),
+    "reserve": ("reserve", "to replace hardware"),
+    "platform": ("platform", "fee"),
+    "modelOwner": ("model owner", "royalty"),
+    "holders": ("holders", f"{len(dev_accounts.HOLDERS)} investors, paid by the second"),
+    "undistributed": ("not distributed", ""),
+}
+_ONLY_IF_ANY = ("escrowed", "undistributed")
+
+
+def print_overview(result: DemoResult, files: Mapping[str, Path], output: Console) -> None:
+    """What was measured and paid, who earned it, whether the equations hold, and `files` by what
+    they are."""
+    width = min(output.width, WIDTH)
+    opened, total = result.scenario.opened, totals_of(result.end)
+    hours = len(result.scenario.epochs)
+    output.print(
+        f"\n[bold]{escape(opened.spec.name)}[/]: {hours} hour{'s' * (hours != 1)} replayed in"
+        f" {_duration(result.seconds)}\n",
+        highlight=False,
+    )
+    _section("Who paid for the GPUs", _amounts(_raised(result), width), output)
+    contracted = total.contracted_gpu_seconds
+    measured = _table(width)
+    for what, value in (
+        ("hardware", f"{gpus_in_words(result)}, for {tenths(contracted, 3_600)} GPU-hours"),
+        ("availability", percent(total.available_gpu_seconds, contracted)),
+        ("utilisation", percent(total.busy_gpu_seconds, contracted)),
+        ("energy", f"{tenths(total.energy_wh, 1_000)} kWh, modelled from utilisation"),
+    ):
+        measured.add_row(f"  {what}", value, "")
+    _section(f"Measured by {len(dev_accounts.REPORTERS)} independent reporters", measured, output)
+    _section("Paid by customers", _amounts(_paid(result), width), output)
+    _section("Who earned it", _amounts(_earned(result), width), output)
+    _print_equations(result.equations, output)
+    for note in notes(result):
+        output.print(note, highlight=False, width=width)
+    output.print()
+    for what, path in files.items():
+        output.print(f"{what:9}{escape(str(path))}", soft_wrap=True, highlight=False)
+
+
+def notes(result: DemoResult) -> Iterator[str]:
+    """What else a reader has to know: what was left out, what had to be done again."""
+    funding = result.end.funding
+    if not funding.totals.accepted_gpus:
+        yield (
+            "In no hour were 95 % of the GPUs available, so they were not accepted: the holders got"
+            f" {dollars(funding.holders_refunded_usd6)} back, and nothing was lent."
+        )
+    if market := result.end.market:
+        yield (
+            f"Lessees were refunded {dollars(market.refunded_usd6)} for outages of"
+            f" {tenths(market.stated_gpu_seconds, 60)} GPU-minutes."
+        )
+        yield f"{SELLER.name} sold shares to {BUYER.name} for {dollars(market.traded_usd6)}."
+        if loan := result.end.share_loan:
+            yield (
+                f"{BORROWER.name} borrowed {dollars(loan.principal_usd6)} on shares; their income"
+                f" repaid {exact_dollars(loan.repaid_usd6)}."
+            )
+        else:
+            yield "Nothing was borrowed against shares: they had too little income to repay it."
+    if result.skipped_epochs:
+        yield f"Hours of the trace left out, as asked: {result.skipped_epochs}."
+    yield from result.trace.notes
+    sales = result.end.sales
+    yield from sales.plan.doubts
+    if sales.plan.rows_without_tokens:
+        yield f"Rows of requests without tokens: {sales.plan.rows_without_tokens:,}."
+    if sales.plan.left_out:
+        yield f"Requests left out for having over {MAX_TOKENS:,} tokens: {sales.plan.left_out:,}."
+    repeats = sales.by_voucher.repeats + sales.by_x402.repeats
+    if repeats:
+        cut_off = sales.by_voucher.cut_off_usd6 + sales.by_x402.cut_off_usd6
+        yield (
+            f"Requests sent again because a process was down: {repeats};"
+            f" charged for interrupted answers: {exact_dollars(cut_off)}."
+        )
+    if result.restarts:
+        restarts = ", ".join(f"{name} {count}×" for name, count in result.restarts.items())
+        yield f"Processes that died and were restarted, without loss: {restarts}."
+
+
+def _raised(result: DemoResult) -> list[tuple[str, str, int]]:
+    funding = result.end.funding
+    investors = funding.subscriptions.values()
+    allotted = sum(one.is_allotted for one in investors)
+    refused = sum(not one.shares for one in investors)
+    refunded = len(investors) - allotted - refused
+    return [
+        (
+            "shares",
+            f"{allotted} investors; {refused} more refused, {refunded} refunded",
+            funding.totals.released_usd6,
+        ),
+        (
+            "loan",
+            f"{percent(funding.loan.terms.rate_bps, BPS)} a year, over {PERIODS} months",
+            funding.loan.lent_usd6,
+        ),
+    ]
+
+
+def _paid(result: DemoResult) -> list[tuple[str, str, int]]:
+    sales, amounts = result.end.sales, paid_usd6(result)
+    read = sum(one.receipt.input_tokens for one in sales.receipts)
+    written = sum(one.receipt.output_tokens for one in sales.receipts)
+    billable = totals_of(result.end).billable_gpu_seconds
+    leases = f"{tenths(billable, 3_600)} busy GPU-hours at {_price(result.scenario.price_usd6)}"
+    if market := result.end.market:
+        leases = (
+            f"{market.gpus * market.hours:,} GPU-hours at {_price(market.rent_usd6)}, less refunds"
+        )
+    return [
+        (
+            "inference",
+            f"{len(sales.bills):,} requests, {read:,} tokens in, {written:,} out",
+            amounts["inference"],
+        ),
+        ("leases", leases, amounts["leases"]),
+    ]
+
+
+def _earned(result: DemoResult) -> list[tuple[str, str, int]]:
+    return [
+        (*_EARNERS[who], amount)
+        for who, amount in earned_usd6(result).items()
+        if amount or who not in _ONLY_IF_ANY
+    ]
+
+
+def _amounts(rows: Sequence[tuple[str, str, int]], width: int) -> Table:
+    table = _table(width)
+    cents = add_up_in_cents([amount for _, _, amount in rows])
+    for (what, explanation, _), amount in zip(rows, cents, strict=True):
+        table.add_row(f"  {what}", explanation, dollars(amount))
+    table.add_row("  [bold]total[/]", "", f"[bold]{dollars(sum(cents))}[/]")
+    return table
+
+
+def _table(width: int) -> Table:
+    table = Table.grid(padding=(0, 2, 0, 0))
+    table.width = width
+    table.add_column(width=17)
+    table.add_column(ratio=1)
+    table.add_column(justify="right", no_wrap=True)
+    return table
+
+
+def _section(title: str, table: Table, output: Console) -> None:
+    output.print(f"[bold]{title}[/]", highlight=False)
+    output.print(table)
+    output.print()
+
+
+def _print_equations(equations: Sequence[Equation], output: Console) -> None:
+    """How many hold, and each that does not in full."""
+    failing = [one for one in equations if not one.holds]
+    if not failing:
+        output.print(f"[bold green]All {len(equations)} equations hold.[/]", highlight=False)
+        return
+    output.print(
+        f"[bold red]{len(failing)} of {len(equations)} equations do not hold:[/]", highlight=False
+    )
+    for one in failing:
+        output.print(
+            f"  {escape(one.text)}: {escape(one.actual)}, expected {escape(one.expected)}",
+            highlight=False,
+            soft_wrap=True,
+        )
+
+
+def _price(usd6: int) -> str:
+    """With a third decimal where it has one."""
+    return dollars(usd6, decimals=3 if usd6 % 10_000 else 2)
+
+
+def _duration(seconds: float) -> str:
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{minutes} min {rest} s" if minutes else f"{rest} s"

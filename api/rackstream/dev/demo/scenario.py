@@ -1,0 +1,407 @@
+"""The demo's scenario: replays a trace and its payments, epoch by epoch.
+
+For each epoch of the trace:
+
+1. Customers send the requests of that hour to the gateway and pay for each. The gateway collects
+   and settles the payments.
+2. Half past the hour, planned trades and claims of the holders take place.
+3. The chain's clock moves past the end of the epoch. Agents send their samples, the reporters agree
+   on the figures, and one of them posts the report. If that takes long, the clock moves on, so that
+   the next reporter can propose instead of a dead one.
+4. Customers pay their leases for the measured billable GPU time. With a market, their prepaid
+   leases are settled instead.
+5. The income is distributed, and the holders' part starts streaming.
+6. Until the GPUs pass the acceptance test, it is evaluated. Then escrow and lenders pay the
+   supplier. From then on, the lenders' part of the income is booked.
+7. With a market, a holder borrows against shares, or their income repays that loan.
+8. A snapshot is taken.
+
+The node can die at any time and restart from its newest checkpoint. Anything with a deadline is
+therefore in a checkpoint before the clock moves on: x402 payments, which are valid for a minute,
+and reports. Extra blocks after each report make collections final for the gateway.
+
+After the last epoch the scenario waits until everything is on chain. Then the services stop, and
+two days pass in which the stream runs out and all holders and lenders claim.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from rackstream.chain.contracts import ClusterShare, MetricsOracle, Stablecoin, Waterfall
+from rackstream.chain.views import RATE_SCALE, MeterReading, WaterfallState
+from rackstream.dev.demo.market import BUYER, SELLER, TRADED_SHARES, DemoMarket
+from rackstream.dev.demo.share_loan import BORROWER, DemoShareLoan
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.customers.inference import Charged, InferenceCustomers
+from rackstream.dev.localnet.customers.leases import LeaseCustomers
+from rackstream.dev.localnet.customers.request_plan import RequestPlan
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.financiers import Financiers
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.domain.payments.eip3009 import Authorization
+from rackstream.domain.revenue.payment_trace import ProvenReceipt
+from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.errors import RackstreamError
+from rackstream.types import CLOSE_SECONDS, EPOCH_SECONDS, Address, Epoch
+
+RUN_OUT_SECONDS = 2 * 86_400
+"""Longer than any stream, which takes a day rounded up to a multiple of four hours."""
+RUN_OUT_STEP_SECONDS = 4 * 3_600
+
+CONFIRMATIONS = 32
+"""Blocks until a collection is final for the gateway. Fewer are mined between two checkpoints, so
+a crash cannot lose a final one."""
+_BLOCKS_ON_TOP = 20
+"""Empty blocks after each report. With the hour's transactions, they make its collections final."""
+_REQUESTS_A_CHECKPOINT = 100
+"""Ten of them are paid by x402, with up to two transactions each."""
+_PROOF_HOURS = 2
+"""Whole hours after which a request's receipt usually has its proof."""
+
+_COLLECT_PATIENCE_SECONDS = 120.0
+_POLL_SECONDS = 0.03
+_NUDGE_SECONDS = 20
+_SAMPLES_A_SECOND = 3_000
+"""Samples that four reporters on two cores can process, at least. Time limits depend on it."""
+
+
+class ScenarioFailure(RackstreamError):
+    """The scenario cannot continue, because something did not happen in time."""
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The state on chain at one moment.
+
+    Attributes:
+        at: Unix second.
+        epoch: The epoch that just became final; None after the trace.
+        reading: The oracle's totals.
+        leased_usd6: Total lease payments.
+        loan_due_usd6: Total interest and principal that have fallen due.
+        rate_usd6_per_hour: Current stream to all holders, rounded down.
+        earned_usd6: Total earnings of each holder with its loan wallet, in the order of
+            `dev_accounts.HOLDERS`.
+    """
+
+    at: int
+    epoch: int | None
+    reading: MeterReading
+    waterfall: WaterfallState
+    leased_usd6: int
+    loan_due_usd6: int
+    rate_usd6_per_hour: int
+    earned_usd6: tuple[int, ...]
+
+    @property
+    def inference_usd6(self) -> int:
+        """The cluster's total income from inference."""
+        return self.waterfall.received - self.leased_usd6
+
+
+@dataclass(frozen=True)
+class Act:
+    """A planned action of a holder."""
+
+    at: int
+    words: str
+    perform: Callable[[], Awaitable[object]]
+
+
+@dataclass
+class DemoScenario:
+    """One result. `snapshots` grows as it goes; `price_usd6` is of a leased GPU-hour that was
+    busy, `plan` has the requests of each epoch.
+    """
+
+    opened: LocalCluster
+    chain: LocalChain
+    customers: InferenceCustomers
+    plan: RequestPlan
+    price_usd6: int
+    epochs: Sequence[int]
+    samples: int
+    on_epoch: Callable[[Snapshot], None]
+    market: DemoMarket | None = None
+    share_loan: DemoShareLoan | None = None
+    snapshots: list[Snapshot] = field(default_factory=list)
+    acts: list[str] = field(default_factory=list)
+    receipts: Sequence[ProvenReceipt] = ()
+    charged: Charged = field(default_factory=lambda: Charged(0, 0))
+    """The gateway's total charges, once everything is collected."""
+    final_cost_usd6: int = 0
+    """The operator's cost of the replayed epochs according to the waterfall, read at their end."""
+    shortfall_usd6: int = 0
+    """The part of this cost that the income did not cover at that moment."""
+
+    def __post_init__(self) -> None:
+        client = self.chain.client
+        self.oracle = MetricsOracle(client, self.opened.oracle)
+        self.share = ClusterShare(client, self.opened.share)
+        self.waterfall = Waterfall(client, self.opened.waterfall)
+        self.stablecoin = Stablecoin(client, self.opened.stablecoin)
+        self.lease_customers = LeaseCustomers(self.opened, self.chain, self.price_usd6)
+        assert self.opened.financing is not None, "the demo's cluster is offered"
+        self.financing = self.opened.financing
+        self.financing_steps = list(self.financing.steps)
+        self._financiers = Financiers(
+            self.opened.cluster_id,
+            self.financing,
+            self.chain,
+            dev_accounts.LENDERS,
+            lambda at, words: self.financing_steps.append((at, words)),
+        )
+        self._agenda = self._planned()
+
+    # -- steps ------------------------------------------------------------------------------------
+
+    async def replay(self) -> None:
+        """Replay all epochs. Raises ScenarioFailure if one does not become final in time."""
+        for number, epoch in enumerate(self.epochs):
+            requests = self.plan.hours[number]
+            for at in range(0, len(requests), _REQUESTS_A_CHECKPOINT):
+                await self.customers.ask(requests[at : at + _REQUESTS_A_CHECKPOINT])
+                await self._kept(self._until_settled)
+            await self._perform_until(epoch_end(Epoch(epoch)))
+            # The gateway is idle while the reporters work: fetch the proofs that it has by now.
+            proven = sum(map(len, self.plan.hours[: max(number - _PROOF_HOURS, 0)]))
+            await asyncio.gather(
+                self._kept(partial(self._until_final, epoch)), self.customers.receipts(proven)
+            )
+            await self._confirm()
+            if epoch == self.epochs[-1]:
+                await self._until_collected()
+            if self.market is None:
+                await self.lease_customers.pay(await self._reading())
+            else:
+                await self.market.settle(epoch)
+            await self.lease_customers.distribute()
+            await self._financiers.after_epoch()
+            if self.share_loan is not None:
+                await self.share_loan.collect()
+                if 2 * (number + 1) >= len(self.epochs):
+                    await self.share_loan.borrow()
+            await self._look(epoch)
+            await self.chain.checkpoint()
+        self.final_cost_usd6, _ = await self.chain.retry(
+            lambda: self.waterfall.operator_due_usd6(self.opened.cluster_id)
+        )
+        self.shortfall_usd6 = self.snapshots[-1].waterfall.operator_shortfall
+        await self._withdraw_operating_cost()
+        await self.chain.checkpoint()
+
+    async def run_out(self, on_step: Callable[[], None]) -> None:
+        """Let two days without income pass until the stream has run out, then claim everything."""
+        ended_at = await self.chain.now()
+        for step in range(RUN_OUT_STEP_SECONDS, RUN_OUT_SECONDS + 1, RUN_OUT_STEP_SECONDS):
+            await self._perform_until(ended_at + step)
+            await self.chain.move_to(ended_at + step)
+            if self.share_loan is not None:
+                await self.share_loan.collect()
+            await self._look(None)
+            on_step()
+        await self._kept(partial(self.chain.move_to, ended_at + RUN_OUT_SECONDS))
+        for holder in dev_accounts.HOLDERS:
+            await self._claim(holder)
+        await self._financiers.pay_out()
+        await self.chain.checkpoint()
+        await self._look(None)
+
+    @property
+    def run_out_steps(self) -> int:
+        return RUN_OUT_SECONDS // RUN_OUT_STEP_SECONDS
+
+    def wallets_of(self, holder: Account) -> list[Address]:
+        """The holder's own wallet, and its loan wallet if it has borrowed."""
+        if holder == BORROWER and self.share_loan and self.share_loan.wallet:
+            return [holder.address, self.share_loan.wallet]
+        return [holder.address]
+
+    async def _kept(self, reach: Callable[[], Awaitable[None]]) -> None:
+        """Run `reach` and save the chain. Repeat both if the node restarted meanwhile, because it
+        may have lost the result."""
+        while True:
+            generation = self.chain.node.generation
+            await reach()
+            await self.chain.checkpoint()
+            if self.chain.node.generation == generation:
+                return
+
+    async def _confirm(self) -> None:
+        """Mine empty blocks, between two checkpoints."""
+        await self.chain.checkpoint(_BLOCKS_ON_TOP)
+        await self.chain.checkpoint()
+
+    # -- acts -------------------------------------------------------------------------------------
+
+    def _planned(self) -> list[Act]:
+        """Trades and claims, each half past an hour, spread over the trace. Those after its end
+        take place while the stream runs out."""
+        aster, birch, cedar, dune, _, fern = dev_accounts.HOLDERS
+
+        def half_past(numerator: int) -> int:
+            number = max(1, len(self.epochs) * numerator // 8)
+            return epoch_start(Epoch(self.epochs[0] + number)) + EPOCH_SECONDS // 2
+
+        first = self._trade(half_past(2), SELLER, BUYER, TRADED_SHARES * SHARE)
+        if self.market is not None:
+            trade = partial(self.market.trade, self.financing.terms.price_usd6)
+            first = Act(first.at, f"{first.words} on the market", trade)
+        return [
+            first,
+            self._claiming(half_past(3), aster),
+            self._trade(half_past(4), cedar, dune, 200_000 * SHARE),
+            self._claiming(half_past(5), birch),
+            self._trade(half_past(6), birch, fern, 12_345_678_901),
+            self._claiming(half_past(7), dune),
+        ]
+
+    def _trade(self, at: int, seller: Account, buyer: Account, units: int) -> Act:
+        whole, part = divmod(units, SHARE)
+        amount = f"{whole:,}" + (f".{part:06d}" if part else "")
+        return Act(
+            at,
+            f"{seller.name} sells {amount} shares to {buyer.name}",
+            lambda: self.chain.send(
+                seller.signer,
+                self.opened.share,
+                self.share.encode("transfer", buyer.address, units),
+            ),
+        )
+
+    def _claiming(self, at: int, holder: Account) -> Act:
+        return Act(at, f"{holder.name} claims", lambda: self._claim(holder))
+
+    async def _perform_until(self, until: int) -> None:
+        while self._agenda and self._agenda[0].at < until:
+            act = self._agenda.pop(0)
+            await self.chain.move_to(act.at)
+            await act.perform()
+            self.acts.append(act.words)
+
+    async def _claim(self, holder: Account) -> None:
+        claimable = await self.chain.retry(lambda: self.share.claimable_usd6(holder.address))
+        if claimable:
+            await self.chain.send(holder.signer, self.opened.share, self.share.encode("claim"))
+
+    # -- income -----------------------------------------------------------------------------------
+
+    async def _withdraw_operating_cost(self) -> None:
+        operator = dev_accounts.operator()
+        state = await self._state()
+        if state.operator_earned > state.operator_paid:
+            await self.chain.send(
+                operator,
+                self.opened.waterfall,
+                self.waterfall.encode(
+                    "withdrawOperatingCost", self.opened.cluster_id, operator.address
+                ),
+            )
+
+    async def _until_settled(self) -> None:
+        """Wait until the x402 payments of all answered requests are on chain."""
+        deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
+        while waiting := [one for one in self.customers.taken if not await self._is_used(one)]:
+            if time.monotonic() > deadline:
+                raise ScenarioFailure(
+                    f"the gateway did not settle {len(waiting)} x402 payments within"
+                    f" {_COLLECT_PATIENCE_SECONDS:.0f} seconds: see its log"
+                )
+            await asyncio.sleep(_POLL_SECONDS)
+
+    async def _is_used(self, one: Authorization) -> bool:
+        return await self.chain.retry(lambda: self.stablecoin.is_used(one.payer, one.nonce))
+
+    async def _until_collected(self) -> None:
+        """Wait until all vouchers are collected, the usage of all x402 payments is reported, and
+        all receipts have proofs."""
+        deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
+        while True:
+            await self._confirm()
+            self.charged = await self.customers.charged()
+            waiting = await self.chain.retry(
+                lambda: self.stablecoin.balance_of(self.opened.settler)
+            )
+            if self.charged.spent_usd6 == self.charged.collected_usd6 and not waiting:
+                self.receipts = await self.customers.receipts()
+                if all(one.root is not None for one in self.receipts):
+                    return
+            if time.monotonic() > deadline:
+                raise ScenarioFailure(
+                    "the gateway did not finish its payments within"
+                    f" {_COLLECT_PATIENCE_SECONDS:.0f} seconds: see its log. In 10⁻⁶ dollars:"
+                    f" {self.charged.spent_usd6} charged to vouchers,"
+                    f" {self.charged.collected_usd6} collected, {waiting} of x402 without a usage"
+                    " report"
+                )
+            await asyncio.sleep(_POLL_SECONDS * 5)
+
+    # -- reading ----------------------------------------------------------------------------------
+
+    async def _until_final(self, epoch: int) -> None:
+        """Move the clock past the end of `epoch` and wait until its figures are final.
+
+        Meanwhile the clock moves on faster than real time, so that another reporter can propose if
+        the current proposer does not answer. It stops before the epoch would be closed without late
+        agents, because a slow machine must not change the figures.
+        """
+        patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
+        started = time.monotonic()
+        closing_at = started + 60 + 20 * patience
+        give_up_at = closing_at + 60 + 20 * patience
+        ended = epoch_end(Epoch(epoch)) + 1
+        last_open = epoch_end(Epoch(epoch)) + CLOSE_SECONDS - 1
+        await self.chain.move_to(ended)
+        nudge_at = started + patience
+        while (await self._reading()).epoch < epoch:
+            now = time.monotonic()
+            if now > give_up_at:
+                raise ScenarioFailure(
+                    f"epoch {epoch} did not become final within {now - started:.0f} seconds:"
+                    " see the reporters' logs"
+                )
+            if now > nudge_at:
+                # A restarted node can be back before the end of the epoch.
+                at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
+                await self.chain.move_to(at if now > closing_at else min(at, last_open))
+                if now > closing_at:
+                    # From here on, these blocks alone could exceed CONFIRMATIONS.
+                    await self.chain.checkpoint()
+                nudge_at = now + patience / 4
+            await asyncio.sleep(_POLL_SECONDS)
+
+    async def _look(self, epoch: int | None) -> None:
+        earned = tuple([await self._earned(holder) for holder in dev_accounts.HOLDERS])
+        stream = await self.chain.retry(self.share.stream_state)
+        now = await self.chain.now()
+        snapshot = Snapshot(
+            at=now,
+            epoch=epoch,
+            reading=await self._reading(),
+            waterfall=await self._state(),
+            leased_usd6=(self.market or self.lease_customers).paid_usd6,
+            loan_due_usd6=await self._financiers.due_usd6(now),
+            rate_usd6_per_hour=stream.rate_per_second * EPOCH_SECONDS // RATE_SCALE,
+            earned_usd6=earned,
+        )
+        self.snapshots.append(snapshot)
+        if epoch is not None:
+            self.on_epoch(snapshot)
+
+    async def _earned(self, holder: Account) -> int:
+        earned = self.share.earned_usd6
+        return sum(
+            [await self.chain.retry(partial(earned, one)) for one in self.wallets_of(holder)]
+        )
+
+    async def _reading(self) -> MeterReading:
+        return await self.chain.retry(lambda: self.oracle.reading(self.opened.cluster_id))
+
+    async def _state(self) -> WaterfallState:
+        return await self.chain.retry(lambda: self.waterfall.state(self.opened.cluster_id))

@@ -1,0 +1,146 @@
+"""The demo's loan against shares, which their income repays before the demo ends.
+
+1. Once half of the hours are replayed, the lender offers three quarters of the income that is
+   already streaming to the collateral. That income is certain, whatever the later hours bring.
+   Without such income, the next hour is tried.
+2. The KYC provider attests the loan wallet, and the holder borrows.
+3. The keeper collects the wallet's income at each step, and releases the shares once the loan is
+   repaid.
+"""
+
+from __future__ import annotations
+
+from dataclasses import astuple, replace
+from functools import partial
+
+from rackstream.chain.contracts import ClusterShare, IdentityRegistry, Stablecoin
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.views import EARNED_SCALE
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.features.share_loans.contract import LoanOffer, ShareLoanId, ShareLoans
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent
+from rackstream.types import BPS, Address
+
+BORROWER, LENDER = dev_accounts.HOLDERS[1], dev_accounts.SHARE_LENDER
+PLEDGED_SHARES = 200_000
+"""Whole shares."""
+RATE_BPS = 1_100
+
+_NOTICE_DAYS = 14
+_CENT_USD6 = 10_000
+
+
+def lender_funds_usd6(share_price_usd6: int) -> int:
+    """The most that the lender lends on the collateral: half its price in the offering."""
+    return PLEDGED_SHARES * _limit_down(share_price_usd6)
+
+
+def principal_down(streaming_usd6: int, supply: int, share_price_usd6: int) -> int:
+    """The loan in whole cents, if `streaming_usd6` are still to stream to `supply` units."""
+    certain = streaming_usd6 * PLEDGED_SHARES * SHARE // supply
+    return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // _CENT_USD6 * _CENT_USD6
+
+
+def _limit_down(share_price_usd6: int) -> int:
+    return share_price_usd6 // 2
+
+
+class DemoShareLoan:
+    """Acts for lender, KYC provider, borrower and keeper.
+
+    Attributes:
+        wallet: The loan wallet; None until the loan is taken.
+        steps: The Unix second and the words of each step.
+    """
+
+    def __init__(self, opened: LocalCluster, chain: LocalChain, deployment: Deployment) -> None:
+        record = deployment.find(ShareLoans.ABI)
+        assert record is not None, "a local deployment has ShareLoans"
+        assert opened.financing is not None, "the demo's cluster is offered"
+        self.contract = ShareLoans(chain.client, record.address)
+        self.id = ShareLoanId(opened.cluster_id, BORROWER.address)
+        self.share_price_usd6 = opened.financing.terms.price_usd6
+        self.wallet: Address | None = None
+        self.principal_usd6 = 0
+        self.steps: list[tuple[int, str]] = []
+        self._chain = chain
+        self._share = ClusterShare(chain.client, opened.share)
+        self._stablecoin = Stablecoin(chain.client, opened.stablecoin)
+        self._identity = IdentityRegistry(chain.client, deployment.address_of("IdentityRegistry"))
+        self._is_released = False
+
+    async def borrow(self) -> None:
+        """Take the loan, unless it is taken or no income streams. The figures must not be stale."""
+        chain, loans = self._chain, self.contract
+        if self.wallet is not None or not await chain.retry(self._principal):
+            return
+        # A restarted node could have lost a part of the income.
+        await chain.checkpoint()
+        if not (amount := await chain.retry(self._principal)):
+            return
+        offer = await self._offer(amount)
+        wallet = await chain.retry(partial(loans.wallet_of, self.id))
+        await self._attest(wallet)
+        units = PLEDGED_SHARES * SHARE
+        await chain.call(BORROWER.signer, self._share, "approve", loans.address, units)
+        await chain.call(BORROWER.signer, loans, "borrow", offer, BORROWER.address, units, amount)
+        self.wallet, self.principal_usd6 = wallet, amount
+        await self._note(f"{BORROWER.name} borrows {dollars(amount)} on {PLEDGED_SHARES:,} shares")
+
+    async def collect(self) -> None:
+        """Repay from the loan wallet's income, and release the shares if nothing is owed."""
+        chain, keeper = self._chain, dev_accounts.keeper()
+        if self.wallet is None or self._is_released:
+            return
+        if await chain.retry(partial(self._share.claimable_usd6, self.wallet)):
+            await chain.call(keeper, self.contract, "collect", *self.id)
+        debt = partial(self.contract.debt_usd6, self.id)
+        if await chain.retry(debt):
+            return
+        # On a restarted node, the same collection could leave a debt.
+        await chain.checkpoint()
+        if not await chain.retry(debt):
+            await chain.call(keeper, self.contract, "release", *self.id)
+            self._is_released = True
+            await self._note(f"Income has repaid the loan; the shares return to {BORROWER.name}")
+
+    async def _principal(self) -> int:
+        streaming = (await self._share.stream_state()).unstreamed // EARNED_SCALE
+        return principal_down(streaming, await self._share.total_supply(), self.share_price_usd6)
+
+    async def _offer(self, amount_usd6: int) -> LoanOffer:
+        chain, loans = self._chain, self.contract
+        offer = LoanOffer(
+            maker=LENDER.address,
+            taker=BORROWER.address,
+            cluster_id=self.id.cluster_id,
+            amount_usd6=amount_usd6,
+            min_usd6=amount_usd6,
+            limit_usd6_per_share=_limit_down(self.share_price_usd6),
+            rate_bps=RATE_BPS,
+            notice_days=_NOTICE_DAYS,
+            expires_at=await chain.now() + SECONDS_A_DAY,
+            salt=0,
+        )
+        await chain.call(LENDER.signer, self._stablecoin, "approve", loans.address, amount_usd6)
+        await chain.call(LENDER.signer, loans, "post", offer)
+        await self._note(
+            f"{LENDER.name} offers {dollars(amount_usd6)} at {percent(RATE_BPS, BPS)} a year"
+        )
+        return offer
+
+    async def _attest(self, wallet: Address) -> None:
+        chain, identity = self._chain, self._identity
+        own = await chain.retry(partial(identity.attestation_of, BORROWER.address))
+        assert own is not None, "a holder is attested"
+        attestation = astuple(replace(own, wallet=wallet, issued_at=await chain.now()))
+        digest = await chain.retry(partial(identity.read, "attestationDigest", attestation))
+        provider = dev_accounts.kyc_provider()
+        signed = attestation, provider.address, provider.sign(digest)
+        await chain.call(provider, identity, "attest", *signed)
+        await self._note(f"The KYC provider attests the loan wallet of {BORROWER.name}")
+
+    async def _note(self, words: str) -> None:
+        self.steps.append((await self._chain.now(), words))

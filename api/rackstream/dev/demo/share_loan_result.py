@@ -1,0 +1,145 @@
+"""What the demo's loan against shares came to, on chain and according to an exact model."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+from typing import Any
+
+from rackstream.chain.contracts import Stablecoin
+from rackstream.dev.demo.equation import Equation, equal
+from rackstream.dev.demo.share_loan import (
+    BORROWER,
+    LENDER,
+    PLEDGED_SHARES,
+    RATE_BPS,
+    DemoShareLoan,
+    lender_funds_usd6,
+)
+from rackstream.dev.localnet.cluster_setup import SHARE
+from rackstream.domain.revenue.debt_service import YEAR_SECONDS
+from rackstream.domain.signing.codec import json_integer
+from rackstream.types import BPS, Address
+
+
+@dataclass(frozen=True)
+class ShareLoanResult:
+    """The loan at the end of the demo.
+
+    Attributes:
+        payments: The Unix second and the amount of each repayment.
+        interest_usd6: The part of them that the contract booked as interest.
+        surplus_usd6: Income of the loan wallet that was paid to the holder.
+        released: Units of shares that returned to the holder.
+        lender_gain_usd6: The growth of the lender's stablecoin balance.
+        held_usd6: Stablecoin balance of the loan wallet and of ShareLoans.
+    """
+
+    wallet: Address
+    principal_usd6: int
+    borrowed_at: int
+    payments: tuple[tuple[int, int], ...]
+    interest_usd6: int
+    surplus_usd6: int
+    debt_usd6: int
+    released: int
+    lender_gain_usd6: int
+    held_usd6: int
+    steps: Sequence[tuple[int, str]] = ()
+
+    @property
+    def repaid_usd6(self) -> int:
+        return sum(amount for _, amount in self.payments)
+
+    @property
+    def exact_interest(self) -> Fraction:
+        """Simple interest until the last payment. A payment covers its whole units first."""
+        interest, principal, since, paid = Fraction(0), self.principal_usd6, self.borrowed_at, 0
+        for at, amount in self.payments:
+            interest += Fraction(principal * RATE_BPS * (at - since), BPS * YEAR_SECONDS)
+            since, paid = at, paid + amount
+            principal = min(principal, self.principal_usd6 + math.floor(interest) - paid)
+        return interest
+
+    def equations(self, income_usd6: int) -> list[Equation]:
+        """`income_usd6` is what the share has paid to the loan wallet."""
+        interest = math.ceil(self.exact_interest)
+        return [
+            equal(
+                "interest on the share loan = exact interest, rounded up",
+                interest,
+                self.interest_usd6,
+            ),
+            equal(
+                "repaid on the share loan = borrowed + interest",
+                self.principal_usd6 + interest,
+                self.repaid_usd6,
+            ),
+            equal("gain of the share loan's lender = interest", interest, self.lender_gain_usd6),
+            equal(
+                "income of the loan wallet = paid to the lender + paid to the holder",
+                income_usd6,
+                self.repaid_usd6 + self.surplus_usd6,
+            ),
+            equal("debt left on the share loan", 0, self.debt_usd6),
+            equal("stablecoin left in the loan wallet and in ShareLoans", 0, self.held_usd6),
+            equal(
+                "shares returned to the borrower = pledged", PLEDGED_SHARES * SHARE, self.released
+            ),
+        ]
+
+    def to_json(self) -> dict[str, Any]:
+        """Its part of `summary.json`."""
+        return {
+            "borrower": BORROWER.address,
+            "lender": LENDER.address,
+            "wallet": self.wallet,
+            "shares": PLEDGED_SHARES * SHARE,
+            "rateBps": RATE_BPS,
+            "borrowedUsd6": json_integer(self.principal_usd6),
+            "interestUsd6": json_integer(self.interest_usd6),
+            "paidToLenderUsd6": json_integer(self.repaid_usd6),
+            "paidToHolderUsd6": json_integer(self.surplus_usd6),
+            "repayments": len(self.payments),
+            "steps": [{"at": at, "text": words} for at, words in self.steps],
+        }
+
+
+async def share_loan_result_of(
+    loan: DemoShareLoan, stablecoin: Stablecoin, *, from_block: int, block: int
+) -> ShareLoanResult | None:
+    """None if nothing was borrowed. Raises Unavailable or ChainError."""
+    if loan.wallet is None:
+        return None
+    contract = loan.contract
+    events = await contract.events(
+        ["Borrowed", "Repaid", "SurplusPaid", "Released"], from_block=from_block, to_block=block
+    )
+    times = [(await contract.client.block(one.log.block_number)).time for one in events]
+    of_lender, *held = [
+        await stablecoin.balance_of(owner, block=block)
+        for owner in (LENDER.address, loan.wallet, contract.address)
+    ]
+
+    def total(name: str, field: str) -> int:
+        return sum(one.fields[field] for one in events if one.name == name)
+
+    return ShareLoanResult(
+        wallet=loan.wallet,
+        principal_usd6=loan.principal_usd6,
+        borrowed_at=times[0],
+        payments=tuple(
+            (at, one.fields["interestUsd6"] + one.fields["principalUsd6"])
+            for one, at in zip(events, times, strict=True)
+            if one.name == "Repaid"
+        ),
+        interest_usd6=total("Repaid", "interestUsd6"),
+        surplus_usd6=total("SurplusPaid", "amountUsd6"),
+        debt_usd6=await contract.debt_usd6(loan.id, block=block),
+        released=total("Released", "shares"),
+        lender_gain_usd6=of_lender - lender_funds_usd6(loan.share_price_usd6),
+        held_usd6=sum(held),
+        steps=tuple(loan.steps),
+    )

@@ -1,0 +1,186 @@
+"""Anvil with checkpoints, so that the local chain survives a crash.
+
+Anvil keeps its chain in memory. A checkpoint writes blocks, receipts and state to a file,
+atomically. After a crash the chain continues from the newest checkpoint, as after a reorganisation:
+later transactions are lost, and their senders must send them again.
+"""
+
+from __future__ import annotations
+
+import gzip
+import http.client
+import json
+import os
+import shutil
+import threading
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from rackstream.dev.localnet.processes import ProcessFailure, Program, service_environment
+
+HOST = "127.0.0.1"
+MNEMONIC = "test test test test test test test test test test test junk"
+"""The public mnemonic of anvil, hardhat and ape, for local chains only."""
+
+_TIMEOUT_SECONDS = 30.0
+
+
+class NodeGone(Exception):
+    """The node does not answer."""
+
+
+class RpcRefused(Exception):
+    """The node answered with an error."""
+
+
+def rpc(port: int, method: str, *parameters: object, timeout: float = _TIMEOUT_SECONDS) -> Any:
+    """One JSON-RPC request to a node on this machine. Raises NodeGone or RpcRefused."""
+    return _result(method, _post(port, _request(method, parameters, 1), timeout))
+
+
+def rpc_batch(port: int, method: str, calls: Sequence[Sequence[object]]) -> list[Any]:
+    """The results of one method for several lists of parameters. Raises as `rpc`."""
+    if not calls:
+        return []
+    requests = [_request(method, parameters, number) for number, parameters in enumerate(calls)]
+    answers = _post(port, requests, _TIMEOUT_SECONDS)
+    return [_result(method, answer) for answer in sorted(answers, key=lambda one: one["id"])]
+
+
+def _request(method: str, parameters: Sequence[object], number: int) -> dict[str, object]:
+    return {"jsonrpc": "2.0", "id": number, "method": method, "params": list(parameters)}
+
+
+def _post(port: int, body: object, timeout: float) -> Any:
+    connection = http.client.HTTPConnection(HOST, port, timeout=timeout)
+    try:
+        connection.request("POST", "/", json.dumps(body), {"Content-Type": "application/json"})
+        return json.loads(connection.getresponse().read())
+    except (OSError, http.client.HTTPException, ValueError) as error:
+        raise NodeGone(f"the node on port {port} does not answer: {error}") from error
+    finally:
+        connection.close()
+
+
+def _result(method: str, answer: Any) -> Any:
+    if "error" in answer:
+        raise RpcRefused(f"{method}: {answer['error'].get('message', answer['error'])}")
+    return answer["result"]
+
+
+def newest_block(state: Path) -> tuple[int, int]:
+    """The number and Unix time of the newest block in a checkpoint. Raises OSError, or ValueError
+    if the file is not a checkpoint."""
+    try:
+        headers = [block["header"] for block in json.loads(state.read_bytes())["blocks"]]
+        return max((int(one["number"], 16), int(one["timestamp"], 16)) for one in headers)
+    except (KeyError, TypeError, ValueError) as error:
+        raise ValueError(f"{state} is not a checkpoint of anvil: {error!r}") from error
+
+
+class Anvil:
+    """Anvil on a port, with its checkpoints in the file `state`. A Service.
+
+    `generation` is increased before each start. Clients that see it change must check which of
+    their transactions are lost.
+    """
+
+    name = "anvil"
+    options: Sequence[str] = ()
+    """More arguments for its command line."""
+
+    def __init__(
+        self,
+        port: int,
+        state: Path,
+        log: Path,
+        *,
+        genesis_time: int,
+        confirmations: int = 0,
+        accounts: int = 40,
+    ) -> None:
+        """
+        Args:
+            genesis_time: Time of the first block, in Unix seconds. If `state` has a checkpoint,
+                the clock continues from that instead.
+            confirmations: Blocks after which clients treat a block as final. So many empty blocks
+                are mined after a restart: anvil has no state from before the checkpoint.
+        """
+        self.port = port
+        self.url = f"http://{HOST}:{port}"
+        self.generation = 0
+        self._state = state
+        self._history = state.with_suffix(".history")
+        self._genesis_time = genesis_time
+        self._confirmations = confirmations
+        self._accounts = accounts
+        self._checkpointing = threading.Lock()
+        self._program = Program(
+            "anvil", [], service_environment(), log, self._answers, ready_seconds=30
+        )
+
+    def start(self) -> None:
+        restored = self._state.exists()
+        if self.generation and not restored:
+            raise ProcessFailure("anvil died before its first checkpoint, so it cannot be restored")
+        # The clock of a restored chain must not go back.
+        clock = newest_block(self._state)[1] if restored else self._genesis_time
+        command = [
+            "anvil", "--silent", "--host", HOST, "--port", str(self.port),
+            "--accounts", str(self._accounts), "--mnemonic", MNEMONIC, "--hardfork", "cancun",
+            "--timestamp", str(clock), "--cache-path", str(self._history), *self.options,
+        ]  # fmt: skip
+        if restored:
+            command += ["--load-state", str(self._state)]
+        # Anvil writes hundreds of megabytes of past states there, and does not delete them.
+        shutil.rmtree(self._history, ignore_errors=True)
+        self._program.command = command
+        # Increased before the node answers, so that no client mistakes the old chain for the new.
+        self.generation += 1
+        self._program.start()
+        if restored:
+            try:
+                self.mine(self._confirmations)
+            except (NodeGone, RpcRefused) as error:
+                self._program.stop()
+                raise ProcessFailure(f"anvil could not be restored: {error}") from error
+
+    def mine(self, blocks: int) -> None:
+        """Mine empty blocks, all with the same time. Raises NodeGone."""
+        if blocks:
+            rpc(self.port, "anvil_mine", hex(blocks), "0x0")
+
+    def checkpoint(self) -> None:
+        """Save the current chain. Raises NodeGone if the node died."""
+        with self._checkpointing:
+            self._save()
+
+    def _save(self) -> None:
+        dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
+        content = gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
+        self._state.parent.mkdir(parents=True, exist_ok=True)
+        fresh = self._state.with_suffix(".new")
+        with fresh.open("wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(fresh, self._state)
+
+    def _answers(self) -> bool:
+        try:
+            rpc(self.port, "eth_chainId", timeout=2)
+        except (NodeGone, RpcRefused):
+            return False
+        return True
+
+    def is_alive(self) -> bool:
+        return self._program.is_alive()
+
+    def stop(self) -> None:
+        self._program.stop()
+        shutil.rmtree(self._history, ignore_errors=True)
+
+    @property
+    def pid(self) -> int | None:
+        return self._program.pid

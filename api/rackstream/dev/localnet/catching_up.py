@@ -1,0 +1,90 @@
+"""Brings the chain of `rackstream up` to the present.
+
+`settle` pays the leases of new final epochs; `counted` returns the newest such epoch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import LocalCluster
+from rackstream.dev.localnet.financiers import Financiers
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.dev.localnet.processes import ProcessFailure
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
+from rackstream.types import CLOSE_SECONDS, Epoch
+
+CATCH_UP_EPOCHS = 3
+_CATCH_UP_SECONDS = 180
+
+
+async def catch_up(
+    opened: LocalCluster,
+    chain: LocalChain,
+    settle: Callable[[], Awaitable[None]],
+    distribute: Callable[[], Awaitable[None]],
+    counted: Callable[[], int],
+    say: Callable[[str], None],
+) -> None:
+    """Replay the past hours as fast as the reporters can process them. No keeper may run.
+
+    Only the first lender lends, so that users can lend the rest.
+    """
+    assert opened.financing is not None, "a chain that starts in the past has an offering"
+    lenders = dev_accounts.LENDERS[:1]
+    financiers = Financiers(
+        opened.cluster_id, opened.financing, chain, lenders, lambda _, words: say(words)
+    )
+    for epoch in range(opened.first_epoch, epoch_at(int(time.time()))):
+        say(f"catching up: epoch {epoch}")
+        await _until_final(Epoch(epoch), epoch_end(Epoch(epoch)) + 1, chain, settle, counted)
+        await distribute()
+        await financiers.after_epoch()
+    await chain.move_to(int(time.time()))
+    await chain.checkpoint()
+
+
+async def pass_downtime(
+    chain: LocalChain,
+    settle: Callable[[], Awaitable[None]],
+    counted: Callable[[], int],
+    say: Callable[[str], None],
+) -> None:
+    """Move the chain's clock from the end of the last run to now.
+
+    Missed hours are reported in the background: each needs its own report, and there can be
+    thousands.
+    """
+    last = epoch_at(await chain.now())
+    if last - counted() <= CATCH_UP_EPOCHS and last < epoch_at(int(time.time())):
+        # Energy must be reported within a day, so report this hour before the clock jumps.
+        await _until_final(last, epoch_end(last) + CLOSE_SECONDS, chain, settle, counted)
+    await chain.move_to(int(time.time()))
+    await chain.checkpoint()
+    missed = epoch_at(int(time.time())) - 1 - counted()
+    if missed > 0:
+        say(f"{missed:,} missed hours count as downtime; they are reported in the background")
+
+
+async def _until_final(
+    epoch: Epoch,
+    at: int,
+    chain: LocalChain,
+    settle: Callable[[], Awaitable[None]],
+    counted: Callable[[], int],
+) -> None:
+    """Move the clock to `at` and wait until the epoch is final. Raises ProcessFailure."""
+    deadline = time.monotonic() + _CATCH_UP_SECONDS
+    while counted() < epoch:
+        if time.monotonic() > deadline:
+            raise ProcessFailure(
+                f"epoch {epoch} did not become Final within {_CATCH_UP_SECONDS} seconds"
+            )
+        # A restarted node can be back before the epoch's end.
+        await chain.move_to(min(at, int(time.time())))
+        await settle()
+        await asyncio.sleep(0.1)
+    await chain.checkpoint()

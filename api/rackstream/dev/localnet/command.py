@@ -1,0 +1,135 @@
+"""`rackstream up` (in a checkout `make up`): runs the whole system on this machine until Ctrl-C.
+
+The first run starts a few hours in the past and catches up. Later runs continue where the last one
+stopped, also after a crash. The hours in between count as downtime.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from rackstream.dev.localnet.options import (
+    price_option,
+    requests_layout_option,
+    requests_option,
+    trace_layout_option,
+)
+from rackstream.kit.cli.options import InputFile
+from rackstream.tables.layout import Layout
+
+
+@click.command()
+@click.option(
+    "--trace",
+    type=InputFile(),
+    help="GPU telemetry to replay, in the format of `rackstream demo`. Default: a synthetic trace.",
+)
+@click.option(
+    "--rpc-url",
+    envvar="RPC_URL",
+    help="A running local chain to use instead of anvil. Such a run cannot be continued.",
+)
+@click.option(
+    "--database-url",
+    envvar="DATABASE_URL",
+    help="A PostgreSQL server to use instead of the embedded one. Such a run cannot be continued.",
+)
+@click.option(
+    "--anvil-port", envvar="ANVIL_PORT", type=click.IntRange(1, 65_535), default=8545,
+    show_default=True, help="Port of the chain's node.",
+)  # fmt: skip
+@click.option(
+    "--reporter-port", envvar="REPORTER_PORT", type=click.IntRange(1, 65_532), default=8101,
+    show_default=True, help="Port of the first reporter. The others use the next three.",
+)  # fmt: skip
+@click.option(
+    "--gateway-port", envvar="GATEWAY_PORT", type=click.IntRange(1, 65_534), default=8201,
+    show_default=True, help="Port of the gateway. The model's server uses the next one.",
+)  # fmt: skip
+@click.option(
+    "--web-port", envvar="WEB_PORT", type=click.IntRange(1, 65_535), default=8500,
+    show_default=True, help="Port of the web pages.",
+)  # fmt: skip
+@requests_option
+@trace_layout_option
+@requests_layout_option
+@price_option
+@click.option(
+    "--out",
+    "output",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("out/up"),
+    show_default=True,
+    help="Folder for logs and for the state that the next run continues.",
+)
+@click.option(
+    "--deployments",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("deployments"),
+    show_default=True,
+    help="Folder of the deployment records.",
+)
+@click.option(
+    "--fresh", "is_fresh", is_flag=True, help="Delete the last run's state and start a new one."
+)
+def cli(
+    trace: Path | None,
+    requests: Path | None,
+    trace_layout: Layout,
+    requests_layout: Layout,
+    rpc_url: str | None,
+    database_url: str | None,
+    anvil_port: int,
+    reporter_port: int,
+    gateway_port: int,
+    web_port: int,
+    price_usd6: int,
+    output: Path,
+    deployments: Path,
+    is_fresh: bool,
+) -> None:
+    """Run the whole system on this machine until Ctrl-C: chain, reporters, agents, keeper, gateway.
+
+    The next run continues this one; --fresh starts a new one.
+    """
+    from rich.console import Console
+
+    from rackstream.dev.localnet.local_stack import Options, run_local_stack
+    from rackstream.dev.localnet.processes import stopped_by_signals
+    from rackstream.dev.localnet.workspace import Workspace
+    from rackstream.kit.cli.failures import describe_error
+    from rackstream.logs import redact_libraries
+
+    redact_libraries()
+    options = Options(
+        trace=trace,
+        requests=requests,
+        trace_layout=trace_layout,
+        requests_layout=requests_layout,
+        rpc_url=rpc_url,
+        database_url=database_url,
+        anvil_port=anvil_port,
+        reporter_port=reporter_port,
+        gateway_port=gateway_port,
+        web_port=web_port,
+        price_usd6=price_usd6,
+        workspace=Workspace(output.resolve()),
+        deployments=deployments.resolve(),
+        is_fresh=is_fresh,
+    )
+    try:
+        with stopped_by_signals():
+            run_local_stack(options, Console())
+    except KeyboardInterrupt:
+        click.echo("stopped; all processes have ended")
+    except Exception as error:
+        message = describe_error(error)
+        if message is None:
+            raise
+        raise click.ClickException(message) from error
+
+
+if __name__ == "__main__":
+    cli()

@@ -1,0 +1,107 @@
+"""Addresses, logs and example commands that `rackstream up` prints when everything is running."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from pathlib import Path
+
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import MODEL, LocalCluster
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.services import GatewayOptions, ServiceProcesses
+from rackstream.domain.payments.api_key import ApiKey
+from rackstream.errors import ConfigurationError
+from rackstream.kit.cli import profiles
+from rackstream.types import EPOCH_SECONDS
+
+_QUESTION = "What is a rack?"
+
+
+def connection_info(
+    opened: LocalCluster,
+    stack: ServiceProcesses,
+    gateway: GatewayOptions,
+    *,
+    web_url: str,
+    rpc_url: str,
+    deployments: Path,
+    logs: Path,
+    hours: int,
+    trial: Account,
+) -> list[tuple[str, str]]:
+    """Write the profile `local`; returns lines of label and value.
+
+    Args:
+        hours: Number of hours that were measured before now.
+        trial: A session key of the first customer, for trying out the gateway.
+    """
+    first = stack.reporters[0].url
+    key = ApiKey(dev_accounts.CUSTOMERS[0].address, trial.key).text()
+    since = opened.first_epoch * EPOCH_SECONDS
+    query = f"from={since}&to={since + hours * EPOCH_SECONDS}&step={EPOCH_SECONDS}"
+    return [
+        ("clusters, in a browser", web_url),
+        ("a holder's portfolio", f"{web_url}/portfolio/{dev_accounts.HOLDERS[0].address}"),
+        ("chain", f"{rpc_url}  (chain id {opened.chain_id})"),
+        *(
+            (f"{endpoint.account.name}, REST docs", f"{endpoint.url}/docs")
+            for endpoint in stack.reporters
+        ),
+        ("first hours' metrics", f"{first}/v1/clusters/{opened.cluster_id}/metrics?{query}"),
+        ("revenue quality", f"{first}/v1/clusters/{opened.cluster_id}/quality"),
+        ("Prometheus", f"{first}/metrics"),
+        ("gateway, REST docs", f"{gateway.url}/docs"),
+        ("gateway, Prometheus", f"{gateway.url}/metrics"),
+        ("language model's server", gateway.upstream_url),
+        ("prices and servers", str(gateway.fleet)),
+        ("an API key to try", key),
+        ("a paid request", _curl(gateway, key)),
+        ("the same with vouchers", _chat(gateway, key)),
+        ("commands", _local_profile(opened.chain_id, rpc_url, deployments)),
+        ("console", _command("console", "--network", f"ethereum:local:{rpc_url}")),
+        ("a holder, in it", f'portfolio("{dev_accounts.HOLDERS[0].address}")'),
+        ("shares and loans, in it", "offerings(); loans()"),
+        ("payments, in it", f"inference({opened.cluster_id})"),
+        ("trace a request, in it", f'trace("<Receipt-Id>", "{gateway.url}")'),
+        ("check every dollar", _audit(opened.chain_id, rpc_url, deployments, first, gateway.url)),
+        ("deployment record", str(deployments / f"{opened.chain_id}.json")),
+        ("logs", str(logs)),
+    ]
+
+
+def _local_profile(chain_id: int, rpc_url: str, deployments: Path) -> str:
+    """Make commands use this system; returns an example, or the reason why they do not."""
+    try:
+        profiles.add("local", profiles.Profile(rpc_url, chain_id, str(deployments)))
+    except ConfigurationError as error:
+        return f"need --rpc-url {rpc_url}, because {error.message}"
+    return f"{_command('cluster', 'list')}  # they now use the profile `local`"
+
+
+def _curl(gateway: GatewayOptions, key: str) -> str:
+    body = {"model": MODEL, "messages": [{"role": "user", "content": _QUESTION}]}
+    url = f"{gateway.url}/v1/chat/completions"
+    given = ["-H", f"authorization: Bearer {key}", "-d", json.dumps(body)]
+    return shlex.join(["curl", "-i", url, *given])
+
+
+def _chat(gateway: GatewayOptions, key: str) -> str:
+    command = _command("client", "chat", "--gateway", gateway.url, "--limit", "1", _QUESTION)
+    return f"RACKSTREAM_CLIENT_API_KEY={key} {command}"
+
+
+def _audit(chain_id: int, rpc_url: str, deployments: Path, reporter: str, gateway: str) -> str:
+    settings = {
+        "RACKSTREAM_CHAIN_ID": str(chain_id),
+        "RACKSTREAM_RPC_URL": rpc_url,
+        "RACKSTREAM_DEPLOYMENTS_DIR": str(deployments),
+    }
+    given = " ".join(f"{name}={shlex.quote(value)}" for name, value in settings.items())
+    return f"{given} {_command('audit', '--reporter', reporter, '--gateway', gateway)}"
+
+
+def _command(*arguments: str) -> str:
+    """A `rackstream` command that also works if `rackstream` is not on PATH."""
+    return shlex.join([sys.executable, "-m", "rackstream", *arguments])

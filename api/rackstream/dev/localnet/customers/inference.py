@@ -1,0 +1,233 @@
+"""Customers that send requests to a gateway and pay for each, by voucher or by x402.
+
+Requests are repeated while a process restarts. The gateway may have charged the first attempt
+without delivering its answer. `repeats` counts these requests: they explain why the gateway can
+have charged more than the customers' bills.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final
+
+import httpx
+
+from rackstream.client.chat import RECEIPT_HEADER
+from rackstream.client.transport import AsyncPayingTransport
+from rackstream.client.voucher_channel import Terms, VoucherChannel
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import INFERENCE_FUNDS_USD6, MODEL, PRICE, LocalCluster
+from rackstream.dev.localnet.customers.x402_auth import ExactAuth
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.processes import ProcessFailure
+from rackstream.domain.payments.eip3009 import Authorization
+from rackstream.domain.payments.tokenizer import PromptSource
+from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
+from rackstream.domain.revenue.payment_trace import ProvenReceipt
+from rackstream.errors import Unavailable, reason_of
+from rackstream.ngram.corpus import load_corpus
+from rackstream.recordings.request_trace import LlmRequest
+
+# Each customer's part of the requests, in tenths.
+_PARTS: Final = (5, 4, 1)
+
+# Concurrent requests of each customer.
+_AT_ONCE: Final = 6
+
+_STEP_USD6: Final = 5_000_000
+"""Amount that a voucher promises ahead: enough for some dozens of requests."""
+
+# Retried: a payment that needs a pending transaction, and rate limiting.
+_COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
+
+_PATIENCE_SECONDS: Final = 90.0
+_TIMEOUT_SECONDS: Final = 30.0
+
+
+@dataclass(frozen=True)
+class Bill:
+    """A request and its cost as known to the customer, in 10⁻⁶ dollars.
+
+    For vouchers the answer contains the cost. For x402 it is computed from the quoted price and the
+    number of tokens in the answer.
+    """
+
+    customer: Account
+    asked: LlmRequest
+    receipt_id: str
+    charge_usd6: int
+
+
+@dataclass(frozen=True)
+class Charged:
+    """The gateway's charges to voucher payers, and the collected part, in 10⁻⁶ dollars."""
+
+    spent_usd6: int
+    collected_usd6: int
+
+
+@dataclass
+class InferenceCustomers:
+    """Customers of the gateway at `url`.
+
+    `check` raises if the processes cannot continue. `now` returns the chain's time in Unix seconds.
+    """
+
+    opened: LocalCluster
+    url: str
+    check: Callable[[], None]
+    now: Callable[[], Awaitable[int]]
+    bills: list[Bill] = field(default_factory=list)
+    repeats: Counter[Account] = field(default_factory=Counter)
+
+    def __post_init__(self) -> None:
+        self._sessions = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS))
+        self._buying = [
+            httpx.AsyncClient(
+                transport=AsyncPayingTransport(
+                    self.url,
+                    VoucherChannel(
+                        self.terms,
+                        session.signer,
+                        customer.address,
+                        limit_usd6=INFERENCE_FUNDS_USD6,
+                        step_usd6=_STEP_USD6,
+                    ),
+                ),
+                base_url=self.url,
+                timeout=_TIMEOUT_SECONDS,
+            )
+            for customer, session in zip(dev_accounts.DEPOSITORS, self._sessions, strict=True)
+        ]
+        self._exact = ExactAuth(dev_accounts.PAYER_BY_REQUEST.signer, self.now)
+        self._buying.append(
+            httpx.AsyncClient(
+                auth=self._exact,
+                base_url=self.url,
+                timeout=_TIMEOUT_SECONDS,
+            )
+        )
+        self._proven: dict[str, ProvenReceipt] = {}
+        self._looking = httpx.AsyncClient(base_url=self.url, timeout=_TIMEOUT_SECONDS)
+        self._turns = [asyncio.Semaphore(_AT_ONCE) for _ in dev_accounts.CUSTOMERS]
+        self._asked = 0
+
+    @cached_property
+    def terms(self) -> Terms:
+        """The terms of their vouchers."""
+        opened = self.opened
+        return Terms(
+            opened.chain_id, opened.payments, dev_accounts.GATEWAY.address, opened.stablecoin
+        )
+
+    @cached_property
+    def _source(self) -> PromptSource:
+        return PromptSource.of(load_corpus())
+
+    async def ask(self, requests: Iterable[LlmRequest]) -> None:
+        """Send all requests with their recorded lengths, and pay for them.
+
+        Raises:
+            ProcessFailure: A request was not answered in time, or was rejected.
+        """
+        self._exact.taken.clear()
+        buying = []
+        for request in requests:
+            buying.append(asyncio.create_task(self._buy(self._asked, request)))
+            self._asked += 1
+        try:
+            await asyncio.gather(*buying)
+        finally:
+            for one in buying:
+                one.cancel()
+
+    async def _buy(self, number: int, request: LlmRequest) -> None:
+        place = number % sum(_PARTS)
+        buyer = next(one for one in range(len(_PARTS)) if place < sum(_PARTS[: one + 1]))
+        async with self._turns[buyer]:
+            body = {
+                "model": MODEL,
+                "prompt": self._source.prompt(number, request.context_tokens),
+                "max_tokens": request.generated_tokens,
+                "ignore_eos": True,
+            }
+            client = self._buying[buyer]
+            customer = dev_accounts.CUSTOMERS[buyer]
+            answer = await self._answered(
+                lambda: client.post("/v1/completions", json=body), customer
+            )
+        if customer is dev_accounts.PAYER_BY_REQUEST:
+            usage = answer.json()["usage"]
+            charge = PRICE.charge_up_usd6(usage["prompt_tokens"], usage["completion_tokens"])
+        else:
+            told = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
+            assert told.amount is not None, "a whole answer tells its price"
+            charge = told.amount
+        self.bills.append(Bill(customer, request, answer.headers[RECEIPT_HEADER], charge))
+
+    async def _answered(
+        self, send: Callable[[], Awaitable[httpx.Response]], payer: Account | None = None
+    ) -> httpx.Response:
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        while True:
+            try:
+                answer = await send()
+                if answer.status_code == httpx.codes.OK:
+                    return answer
+                why = f"{answer.status_code}: {answer.text[:200]}"
+                is_refused = answer.is_client_error and answer.status_code not in _COME_AGAIN
+                is_unsent = False
+            except (httpx.TransportError, Unavailable) as error:
+                why, is_refused = reason_of(error), False
+                is_unsent = isinstance(error, httpx.ConnectError)
+            self.check()
+            if is_refused or time.monotonic() > deadline:
+                raise ProcessFailure(f"the gateway did not answer a customer's request: {why}")
+            if payer is not None and not is_unsent:
+                self.repeats[payer] += 1
+            await asyncio.sleep(0.2)
+
+    @property
+    def taken(self) -> Sequence[Authorization]:
+        """Payments by x402 that were answered since `ask` was called last."""
+        return self._exact.taken
+
+    async def charged(self) -> Charged:
+        """What the gateway says of all channels. Raises ProcessFailure."""
+        spent = collected = 0
+        for customer, session in zip(dev_accounts.DEPOSITORS, self._sessions, strict=True):
+            path = f"/v1/channels/{customer.address}/{session.address}"
+            told = (await self._look(path)).json()
+            spent += int(told["spentUsd6"])
+            collected += int(told["collectedUsd6"])
+        return Charged(spent, collected)
+
+    async def receipts(self, count: int | None = None) -> Sequence[ProvenReceipt]:
+        """The receipts of all bills, or of the first `count`, as the gateway shows them. Those with
+        a proof are fetched only once. Raises ProcessFailure."""
+        turns = asyncio.Semaphore(_AT_ONCE)
+
+        async def shown(bill: Bill) -> ProvenReceipt:
+            if bill.receipt_id in self._proven:
+                return self._proven[bill.receipt_id]
+            async with turns:
+                answer = await self._look(f"/v1/receipts/{bill.receipt_id}")
+            told = ProvenReceipt.from_json(answer.json())
+            if told.root is not None:
+                self._proven[bill.receipt_id] = told
+            return told
+
+        return await asyncio.gather(*(shown(bill) for bill in self.bills[:count]))
+
+    async def _look(self, path: str) -> httpx.Response:
+        return await self._answered(lambda: self._looking.get(path))
+
+    async def close(self) -> None:
+        """Close the connections."""
+        for client in (*self._buying, self._looking):
+            await client.aclose()

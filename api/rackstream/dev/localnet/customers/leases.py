@@ -1,0 +1,90 @@
+"""Customers that lease GPU time and pay for the measured part; the demo also distributes here."""
+
+from __future__ import annotations
+
+from rackstream.chain.contracts import DecodedEvent, Waterfall
+from rackstream.chain.views import IncomeKind, MeterReading
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import LocalCluster
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.types import EPOCH_SECONDS
+
+CUSTOMER_PARTS = (50, 30, 20)
+"""Each customer's part of the billable time, in per cent."""
+
+
+def bill_usd6(billable_gpu_seconds: int, price_usd6: int) -> int:
+    """The price of billable time at `price_usd6` per GPU-hour, rounded down."""
+    return billable_gpu_seconds * price_usd6 // EPOCH_SECONDS
+
+
+class LeaseCustomers:
+    """The lease customers of one cluster. After each hour they pay `price_usd6` per billable
+    GPU-hour.
+    """
+
+    def __init__(self, opened: LocalCluster, chain: LocalChain, price_usd6: int) -> None:
+        self.price_usd6 = price_usd6
+        self._opened = opened
+        self._chain = chain
+        self._waterfall = Waterfall(chain.client, opened.waterfall)
+        self._paid = [0] * len(dev_accounts.CUSTOMERS)
+
+    @property
+    def paid_usd6(self) -> int:
+        """The total of all lease payments."""
+        return sum(self._paid)
+
+    async def resume(self) -> None:
+        """Restore the totals of earlier payments from the chain."""
+        events = await self._income_events()
+        for number, customer in enumerate(dev_accounts.CUSTOMERS):
+            self._paid[number] = sum(
+                event.fields["amountUsd6"]
+                for event in events
+                if event.fields["kind"] == IncomeKind.LEASE
+                and event.fields["payer"] == customer.address
+            )
+
+    async def income_usd6(self, kind: IncomeKind) -> int:
+        """The cluster's income of one kind, from all payers."""
+        events = await self._income_events()
+        return sum(one.fields["amountUsd6"] for one in events if one.fields["kind"] == kind)
+
+    async def _income_events(self) -> list[DecodedEvent]:
+        return await self._chain.retry(
+            lambda: self._waterfall.events(
+                ["IncomeReceived"],
+                from_block=self._opened.start_block,
+                first_indexed=[self._opened.cluster_id.to_bytes(32, "big")],
+            )
+        )
+
+    async def pay(self, reading: MeterReading) -> None:
+        """Let each customer pay its part of all billable time, minus its earlier payments.
+
+        Parts are rounded down, and the last customer pays the rest.
+        """
+        due = bill_usd6(reading.billable_gpu_seconds, self.price_usd6)
+        parts = [due * part // 100 for part in CUSTOMER_PARTS[:-1]]
+        parts.append(due - sum(parts))
+        for number, (customer, part) in enumerate(zip(dev_accounts.CUSTOMERS, parts, strict=True)):
+            amount = part - self._paid[number]
+            if amount <= 0:
+                continue
+            reference = keccak256(f"{customer.name}, epoch {reading.epoch}".encode())
+            data = self._waterfall.encode(
+                "receiveIncome",
+                self._opened.cluster_id,
+                amount,
+                int(IncomeKind.LEASE),
+                reference,
+            )
+            await self._chain.send(customer.signer, self._opened.waterfall, data)
+            self._paid[number] += amount
+
+    async def distribute(self) -> None:
+        """Distribute the cluster's income. Anybody can; the keeper account does."""
+        data = self._waterfall.encode("distribute", self._opened.cluster_id)
+        await self._chain.send(dev_accounts.keeper(), self._opened.waterfall, data)

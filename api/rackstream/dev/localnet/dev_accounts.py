@@ -1,0 +1,113 @@
+"""The accounts of a local chain by role, all from anvil's public mnemonic.
+
+The first twenty are also ape's test accounts. Services use later ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from eth_account.hdaccount import key_from_seed, seed_from_mnemonic
+
+from rackstream.dev.localnet.anvil import MNEMONIC
+from rackstream.domain.signing.signatures import Signer
+from rackstream.types import Address
+
+DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = range(7)
+ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
+"""If the cluster's shares are offered, ISSUER is its sponsor."""
+LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
+"""Second offices: commands can sign only with ape's test accounts, and all have a role."""
+_FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
+_FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
+MAX_AGENTS = 10
+
+
+@dataclass(frozen=True)
+class Account:
+    """An account: its index in the mnemonic, and its name."""
+
+    index: int
+    name: str
+
+    @cached_property
+    def key(self) -> bytes:
+        seed = seed_from_mnemonic(MNEMONIC, "")
+        return bytes(key_from_seed(seed, f"m/44'/60'/0'/0/{self.index}"))
+
+    @cached_property
+    def signer(self) -> Signer:
+        return Signer(self.key)
+
+    @property
+    def address(self) -> Address:
+        return self.signer.address
+
+
+def _accounts(first: int, names: Sequence[str]) -> tuple[Account, ...]:
+    return tuple(Account(first + number, name) for number, name in enumerate(names))
+
+
+HOLDERS = _accounts(
+    _FIRST_HOLDER,
+    (
+        "Aster Pension",
+        "Birch Family",
+        "Cedar Fund",
+        "Dune Capital",
+        "Elm Endowment",
+        "Fern (buyer)",
+    ),
+)
+CUSTOMERS = _accounts(_FIRST_CUSTOMER, ("Chat service", "Code assistant", "Image studio"))
+DEPOSITORS, PAYER_BY_REQUEST = CUSTOMERS[:2], CUSTOMERS[2]
+"""The customers that pay inference by voucher, and the one that pays by x402."""
+REPORTERS = _accounts(_FIRST_REPORTER, tuple(f"reporter-{n}" for n in range(1, 5)))
+TRANSMITTERS = _accounts(_FIRST_TRANSMITTER, tuple(f"transmitter-{n}" for n in range(1, 5)))
+"""Accounts that pay for the reporters' transactions, in the same order."""
+
+GATEWAY = Account(28, "gateway")
+"""The gateway's account, named in the customers' vouchers."""
+
+MODEL_OWNER = Account(29, "model owner")
+"""The owner of the registered model."""
+
+SUPPLIER, REFUSED_INVESTOR, REFUNDED_INVESTOR = _accounts(
+    50, ("supplier", "Gorse Holdings", "Hazel Partners")
+)
+LENDERS = _accounts(53, ("Ivy Credit", "Juniper Bank"))
+SHARE_LENDER = Account(55, "Kestrel Lending")
+"""Lends to a holder against its shares."""
+
+KEEPER_ACCOUNT = Account(KEEPER, "keeper")
+"""An account without any role, for calls that are open to everybody."""
+
+_OPERATOR = Account(OPERATOR, "operator")
+_KYC_PROVIDER = Account(KYC_PROVIDER, "KYC provider")
+
+
+def keeper() -> Signer:
+    """The keeper's key."""
+    return KEEPER_ACCOUNT.signer
+
+
+def operator() -> Signer:
+    """The cluster's operator."""
+    return _OPERATOR.signer
+
+
+def kyc_provider() -> Signer:
+    """The KYC provider's key."""
+    return _KYC_PROVIDER.signer
+
+
+def session_keys(count: int) -> tuple[Account, ...]:
+    """The customers' session keys, which sign vouchers."""
+    return _accounts(_FIRST_SESSION, tuple(f"session-{n}" for n in range(1, count + 1)))
+
+
+def agents(count: int) -> tuple[Account, ...]:
+    """The accounts of the GPU node agents, at most MAX_AGENTS."""
+    return _accounts(_FIRST_AGENT, tuple(f"agent-{n}" for n in range(1, count + 1)))

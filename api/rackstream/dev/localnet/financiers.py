@@ -1,0 +1,102 @@
+"""Steps after the offering while hours are replayed: the acceptance test, the rest of the price,
+the loan and its payments.
+
+Hours pass in seconds, too fast for a keeper, so its calls are made here with its account.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from rackstream.chain.views import Receipt
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS, LocalFinancing, commitment_usd6
+from rackstream.features.loans.contract import Facility
+from rackstream.features.offerings.contract import Offering, Vehicle
+from rackstream.formatting import dollars, percent
+from rackstream.types import EPOCH_SECONDS, Address, ClusterId
+
+
+class Financiers:
+    """Acts for keeper and `lenders`. `on_step` gets the Unix second and the words of each step."""
+
+    def __init__(
+        self,
+        cluster_id: ClusterId,
+        financing: LocalFinancing,
+        chain: LocalChain,
+        lenders: Sequence[Account],
+        on_step: Callable[[int, str], None],
+    ) -> None:
+        self._offering = Offering(chain.client, financing.offering)
+        self._vehicle = Vehicle(chain.client, financing.vehicle)
+        self._facility = Facility(chain.client, financing.facility)
+        self._cluster_id = cluster_id
+        self._principal_usd6 = financing.principal_usd6
+        self._chain = chain
+        self._lenders = lenders
+        self._on_step = on_step
+        self._is_accepted = False
+
+    async def after_epoch(self) -> None:
+        """Test the GPUs until they pass, then pay for them. In later epochs, book loan payments.
+
+        The epoch's report must be in a checkpoint, and its income distributed.
+        """
+        if self._is_accepted:
+            # Books as `book` does, but does not revert if a restarted node has lost the income.
+            await self._send(self._facility.address, self._facility.encode("repay", 0))
+        elif await self._passes_test():
+            self._is_accepted = True
+            await self._pay_supplier()
+
+    async def due_usd6(self, second: int) -> int:
+        """All interest and principal that have fallen due until a Unix second."""
+        return await self._chain.retry(lambda: self._facility.service_due_usd6(second))
+
+    async def pay_out(self) -> None:
+        """Pay the lenders, and refund investors for GPUs that were not accepted in time.
+
+        The chain must be in a checkpoint.
+        """
+        chain, facility, offering = self._chain, self._facility, self._offering
+        for lender in self._lenders:
+            if amount := await chain.retry(partial(facility.claimable_usd6, lender.address)):
+                claim = facility.encode_claim(lender.address)
+                await chain.send(lender.signer, facility.address, claim)
+                await self._note(f"{lender.name} claims {dollars(amount)}")
+        for investor in SUBSCRIPTIONS:
+            subscription = self._cluster_id, investor.address
+            if amount := await chain.retry(partial(offering.refundable_usd6, *subscription)):
+                await self._send(offering.address, offering.encode_refund(*subscription))
+                await self._note(f"{investor.name} is refunded {dollars(amount)}")
+
+    async def _passes_test(self) -> bool:
+        receipt = await self._send(self._vehicle.address, self._vehicle.encode_accept())
+        (test,) = (event.fields for event in self._vehicle.decode_logs(receipt.logs))
+        seconds = test["gpus"] * (test["toEpoch"] - test["fromEpoch"]) * EPOCH_SECONDS
+        await self._note(
+            f"{test['gpus']:,} GPUs {'pass' if test['passed'] else 'fail'} the acceptance test:"
+            f" {percent(test['availableGpuSeconds'], seconds)} available"
+        )
+        return bool(test["passed"])
+
+    async def _pay_supplier(self) -> None:
+        offering, facility = self._offering, self._facility
+        rest = await self._chain.retry(lambda: offering.releasable_usd6(self._cluster_id))
+        await self._send(offering.address, offering.encode_release(self._cluster_id))
+        await self._note(f"The supplier is paid the other {dollars(rest)} from escrow")
+        for lender in self._lenders:
+            amount = commitment_usd6(lender, self._principal_usd6)
+            deposit = facility.encode("deposit", amount, lender.address)
+            await self._chain.send(lender.signer, facility.address, deposit)
+            await self._note(f"{lender.name} lends {dollars(amount)}, paid to the supplier")
+
+    async def _send(self, contract: Address, data: bytes) -> Receipt:
+        return await self._chain.send(dev_accounts.keeper(), contract, data)
+
+    async def _note(self, words: str) -> None:
+        self._on_step(await self._chain.now(), words)

@@ -1,0 +1,54 @@
+"""`python -m rackstream.dev.localnet.fork_server MODULE…`: the process behind a `Launcher`.
+
+It imports the modules, then reads one request per line of JSON. For each it forks a child that runs
+a service, and prints the child's process id. It ends when its input does, and so do its children.
+"""
+
+from __future__ import annotations
+
+import gc
+import json
+import os
+import signal
+import sys
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from rackstream.dev.localnet.processes import end_with_parent, name_process
+
+
+def main() -> int:
+    # The collector would only find objects that stay, and its writes would unshare their memory.
+    gc.disable()
+    for module in sys.argv[1:]:
+        import_module(module)
+    gc.freeze()
+    gc.enable()
+    # Children are removed as soon as they end.
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    for line in sys.stdin:
+        if (pid := os.fork()) == 0:
+            return _run_service(json.loads(line))
+        print(pid, flush=True)
+    return 0
+
+
+def _run_service(request: dict[str, Any]) -> int:
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    end_with_parent()
+    name_process(request["name"])
+    with open(os.devnull) as nothing, Path(request["log"]).open("ab") as log:
+        os.dup2(nothing.fileno(), sys.stdin.fileno())
+        os.dup2(log.fileno(), sys.stdout.fileno())
+        os.dup2(log.fileno(), sys.stderr.fileno())
+    os.chdir(request["directory"])
+    os.environ.clear()
+    os.environ.update(request["environment"])
+    sys.argv = [request["module"]]
+    status: int = import_module(f"{request['module']}.__main__").main()
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,89 @@
+"""Anvil with cheap checkpoints, for a chain that only has to outlive the node, not this process.
+
+A full checkpoint writes the whole chain, so its cost grows with every block. Here only the first
+checkpoint is a full one. Later ones add the new blocks' times and transactions to a journal in
+memory. After a crash, a second node that no client knows mines the journal again, which gives the
+same blocks, and writes a full checkpoint. The node restarts from that.
+
+After the first checkpoint, only transactions may change the state: the journal has nothing else.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final
+
+from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, newest_block, rpc, rpc_batch
+from rackstream.dev.localnet.processes import ProcessFailure, free_ports
+
+_KEPT_STATES: Final = 128
+"""Blocks whose state can be read. Anvil would write older states to disk, which is slow."""
+
+
+@dataclass(frozen=True)
+class _Entry:
+    """A block as the node describes it, and its signed transactions."""
+
+    block: dict[str, Any]
+    transactions: list[str]
+
+
+class JournaledAnvil(Anvil):
+    """An Anvil whose file `state` is usually older than its newest checkpoint."""
+
+    options = ("--prune-history", str(_KEPT_STATES))
+
+    _saved_number: int | None = None
+
+    @cached_property
+    def _journal(self) -> list[_Entry]:
+        return []
+
+    def start(self) -> None:
+        with self._checkpointing:
+            if self._journal:
+                self._replay()
+                self._journal.clear()
+            super().start()
+
+    def _save(self) -> None:
+        if self._saved_number is None:
+            super()._save()
+            self._saved_number = newest_block(self._state)[0]
+            return
+        newest = int(rpc(self.port, "eth_blockNumber"), 16)
+        numbers = range(self._saved_number + 1, newest + 1)
+        blocks = rpc_batch(self.port, "eth_getBlockByNumber", [(hex(n), False) for n in numbers])
+        hashes = [(tx_hash,) for block in blocks for tx_hash in block["transactions"]]
+        signed = iter(rpc_batch(self.port, "eth_getRawTransactionByHash", hashes))
+        self._journal.extend(
+            _Entry(block, [next(signed) for _ in block["transactions"]]) for block in blocks
+        )
+        self._saved_number = newest
+
+    def _replay(self) -> None:
+        """Mine the journal on top of the full checkpoint, and replace that."""
+        log = self._program.log
+        second = Anvil(free_ports(1)[0], self._state, log, genesis_time=self._genesis_time)
+        second.options = (*self.options, "--no-mining", "--order", "fifo")
+        try:
+            second.start()
+            for entry in self._journal:
+                _mine_again(second.port, entry)
+            second.checkpoint()
+        except (NodeGone, RpcRefused) as error:
+            raise ProcessFailure(f"anvil could not be restored: {error}") from error
+        finally:
+            second.stop()
+
+
+def _mine_again(port: int, entry: _Entry) -> None:
+    block = entry.block
+    rpc(port, "anvil_setNextBlockBaseFeePerGas", block["baseFeePerGas"])
+    rpc(port, "evm_setNextBlockTimestamp", block["timestamp"])
+    for signed in entry.transactions:
+        rpc(port, "eth_sendRawTransaction", signed)
+    rpc(port, "evm_mine")
+    if rpc(port, "eth_getBlockByNumber", "latest", False)["hash"] != block["hash"]:
+        raise ProcessFailure(f"anvil could not be restored: block {block['number']} differs")

@@ -1,0 +1,192 @@
+"""A client of the local chain that sends transactions, moves the clock and survives restarts.
+
+After a crash the chain is back at its newest checkpoint. This client keeps all signed transactions
+since then, and first sends the lost ones again, in order. Nonces prevent duplicates.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Protocol, TypeVar
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Contract
+from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction
+from rackstream.chain.views import Fees, Receipt
+from rackstream.dev.localnet.anvil import NodeGone
+from rackstream.dev.localnet.processes import ProcessFailure, Supervisor
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import ChainUnavailable, ContractReverted, NodeRefused, Unavailable
+from rackstream.types import Address
+
+# Gas is free on a local chain, so no estimate is needed.
+_GAS_LIMIT = 3_000_000
+_FEES = Fees(max_fee=200 * 10**9, max_priority_fee=10**9)
+
+_POLL_SECONDS = 0.01
+_PATIENCE_SECONDS = 60.0
+
+Answer = TypeVar("Answer")
+
+
+@dataclass(frozen=True)
+class _Sent:
+    """A transaction that is in no checkpoint yet, with the time of its block."""
+
+    signed: SignedTransaction
+    sender: Address
+    to: Address
+    data: bytes
+    at: int
+
+
+class Node(Protocol):
+    """The process that runs the chain. `generation` increases when it restarts."""
+
+    generation: int
+
+    def checkpoint(self) -> None:
+        """Save the current chain. Raises NodeGone."""
+
+    def mine(self, blocks: int) -> None:
+        """Mine empty blocks, all with the same time. Raises NodeGone."""
+
+
+class LocalChain:
+    """The chain of `node`, which `supervisor` restarts, accessed through `client`."""
+
+    def __init__(self, client: ChainClient, node: Node, supervisor: Supervisor) -> None:
+        self.client = client
+        self.node = node
+        self._supervisor = supervisor
+        self._generation = node.generation
+        self._nonces: dict[Address, int] = {}
+        self._unsaved: list[_Sent] = []
+        self._restoring = asyncio.Lock()
+
+    async def now(self) -> int:
+        """The time of the newest block, in Unix seconds."""
+        return (await self.retry(self.client.block)).time
+
+    async def move_to(self, at: int) -> None:
+        """Move the chain's clock to `at`, unless it is later already."""
+
+        async def move() -> None:
+            if (await self.client.block()).time < at:
+                await self._let_next_be_at(at)
+                await self.client.request("evm_mine", [])
+
+        await self.retry(move)
+
+    async def send(self, signer: Signer, to: Address, data: bytes) -> Receipt:
+        """Send a transaction and wait until it is mined. Raises ContractReverted if it failed."""
+
+        async def prepare() -> _Sent:
+            nonce = await self._next_nonce(signer.address)
+            signed = sign_transaction(
+                signer, Transaction(self.client.chain_id, nonce, to, data, _GAS_LIMIT, _FEES)
+            )
+            return _Sent(signed, signer.address, to, data, (await self.client.block()).time)
+
+        sent = await self.retry(prepare)
+        self._nonces[signer.address] = sent.signed.nonce + 1
+        # Kept before it is sent, because the node can lose it at any time afterwards.
+        self._unsaved.append(sent)
+        return await self.retry(lambda: self._mined(sent))
+
+    async def call(
+        self, signer: Signer, contract: Contract, function: str, *arguments: object
+    ) -> Receipt:
+        """`send` a call of a contract's function."""
+        return await self.send(signer, contract.address, contract.encode(function, *arguments))
+
+    async def checkpoint(self, blocks: int = 0) -> None:
+        """Save the chain, then mine `blocks` empty blocks."""
+
+        async def keep() -> None:
+            unsaved = list(self._unsaved)
+            try:
+                await asyncio.to_thread(self.node.checkpoint)
+                await asyncio.to_thread(self.node.mine, blocks)
+            except NodeGone as gone:
+                raise ChainUnavailable(self.client.node.url, str(gone)) from gone
+            if self.node.generation != self._generation:
+                raise ChainUnavailable(self.client.node.url, "the node was started again")
+            del self._unsaved[: len(unsaved)]
+
+        await self.retry(keep)
+
+    async def retry(self, ask: Callable[[], Awaitable[Answer]]) -> Answer:
+        """Call `ask`, again if the node is unavailable or restarts meanwhile; its result."""
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        while True:
+            self._supervisor.check()
+            try:
+                async with self._restoring:
+                    if self.node.generation != self._generation:
+                        await self._restore()
+                    generation = self._generation
+                answer = await ask()
+                if self.node.generation == generation:
+                    return answer
+                # Otherwise the answer can come from a chain without the lost transactions.
+            except Unavailable as error:
+                if time.monotonic() > deadline:
+                    raise ProcessFailure(f"the chain did not come back: {error}") from error
+                await asyncio.sleep(0.1)
+
+    async def _let_next_be_at(self, at: int) -> None:
+        """Set the next block's time to `at`, unless the chain is later already."""
+        try:
+            await self.client.request("evm_setNextBlockTimestamp", [at])
+        except NodeRefused:
+            # Another block may have been mined in between, with a later time.
+            if (await self.client.block()).time < at:
+                raise
+
+    async def _restore(self) -> None:
+        """Send the transactions again that the node lost, in order and not before their time."""
+        generation = self.node.generation
+        for sent in self._unsaved:
+            if await self.client.receipt(sent.signed.hash) is not None:
+                continue
+            if (await self.client.block()).time < sent.at:
+                await self._let_next_be_at(sent.at)
+            await self._mined(sent, generation)
+        self._generation = generation
+
+    async def _mined(self, sent: _Sent, generation: int | None = None) -> Receipt:
+        """Send the transaction and wait until it is mined. Raises ChainUnavailable if the node
+        restarts meanwhile."""
+        generation = self._generation if generation is None else generation
+        receipt = await self.client.receipt(sent.signed.hash)
+        if receipt is None:
+            await self.client.send_raw(sent.signed.raw)
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        while receipt is None:
+            if self.node.generation != generation:
+                raise ChainUnavailable(self.client.node.url, "the node was started again")
+            if time.monotonic() > deadline:
+                raise ProcessFailure(f"0x{sent.signed.hash.hex()} was not mined")
+            await asyncio.sleep(_POLL_SECONDS)
+            receipt = await self.client.receipt(sent.signed.hash)
+        await self._require_success(receipt, sent.sender, sent.to, sent.data)
+        return receipt
+
+    async def _require_success(
+        self, receipt: Receipt, sender: Address, to: Address, data: bytes
+    ) -> None:
+        if receipt.succeeded:
+            return
+        before = receipt.block_number - 1
+        await self.client.call(to, data, sender=sender, block=before)
+        # The call raises the contract's error, unless it reverted because of its own block.
+        raise ContractReverted("Unknown", {"transaction": "0x" + receipt.tx_hash.hex()})
+
+    async def _next_nonce(self, sender: Address) -> int:
+        if sender not in self._nonces:
+            self._nonces[sender] = await self.client.nonce_of(sender)
+        return self._nonces[sender]

@@ -1,0 +1,55 @@
+"""How the local cluster's GPUs are paid for: nine tenths by shares, a tenth by a loan.
+
+The loan is small, because the recorded cluster is idle for most of a day.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.domain.revenue.repayment_tables import REPAYMENTS
+from rackstream.features.clusters.offering_terms import ALLOTMENT_SECONDS, SaleTerms
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.types import BPS, Address
+
+SUBSCRIPTIONS = dict(
+    zip(dev_accounts.HOLDERS, (400_000, 250_000, 200_000, 100_000, 50_000), strict=False)
+)
+"""Whole shares of the first five holders. The sixth one buys from the others."""
+
+REFUNDED_SHARES = 50_000
+"""Subscribed by the investor whose attestation is revoked before the shares are issued."""
+
+OFFERED_SHARES = sum(SUBSCRIPTIONS.values()) + REFUNDED_SHARES
+
+OPEN_SECONDS = 3 * SECONDS_A_DAY
+OFFERING_SECONDS = OPEN_SECONDS + ALLOTMENT_SECONDS + SECONDS_A_DAY
+"""From the offer until the cluster goes live: subscriptions, allotment, a day for the delivery."""
+
+ON_ORDER_BPS = 3_000
+
+LOAN_BPS = 1_000
+"""The loan's part of the GPUs' price."""
+RATE_BPS, PERIODS, REPAYMENT = 900, 60, "level"
+TABLE = REPAYMENTS[REPAYMENT](RATE_BPS, PERIODS)
+_LENDERS_BPS = dict(zip(dev_accounts.LENDERS, (6_000, 4_000), strict=True))
+
+
+@dataclass(frozen=True)
+class LocalFinancing:
+    """A sold offering and its open loan. `steps` says what has happened until the cluster went
+    live, each with its Unix second."""
+
+    offering: Address
+    vehicle: Address
+    facility: Address
+    terms: SaleTerms
+    principal_usd6: int
+    steps: tuple[tuple[int, str], ...]
+
+
+def commitment_usd6(lender: Account, principal_usd6: int) -> int:
+    """A lender's part of the loan."""
+    return principal_usd6 * _LENDERS_BPS[lender] // BPS

@@ -1,0 +1,157 @@
+"""The state that `rackstream up` keeps from one run to the next.
+
+The state folder contains the chain's newest checkpoint, the databases, the agents' outboxes and the
+gateway's prices. All are written atomically. `run.json` describes the cluster that they belong to:
+
+- `cluster` is null until the cluster is running for the first time. A run that ended before that is
+  not continued, because nobody has used it.
+- From then on every later run continues it, also after a crash.
+
+State that this version cannot continue is refused and not changed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from rackstream.chain import deployments
+from rackstream.chain.abi import raw_abis
+from rackstream.chain.contract_releases import finished
+from rackstream.chain.deployments import Deployment
+from rackstream.dev.localnet.anvil import newest_block
+from rackstream.dev.localnet.processes import ProcessFailure
+from rackstream.dev.localnet.workspace import Workspace, clear
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import RackstreamError
+from rackstream.types import LOCAL_CHAIN_ID
+
+FORMAT = 1
+_FILE = "run.json"
+
+
+class StateRefused(ProcessFailure):
+    """The state of an earlier run cannot be continued. It is not changed."""
+
+    def __init__(self, folder: Path, why: str) -> None:
+        super().__init__(
+            f"the last run in {folder} cannot be continued: {why}\n"
+            "Nothing was changed. --fresh deletes it and starts a new run (`make up ARGS=--fresh`);"
+            " --out uses another folder."
+        )
+
+
+@dataclass(frozen=True)
+class SavedRun:
+    """A cluster that was running.
+
+    Attributes:
+        gpu_set_root: Merkle root of its registered GPUs, in hexadecimal.
+        price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
+    """
+
+    cluster_id: int
+    first_epoch: int
+    gpu_set_root: str
+    price_usd6: int
+
+
+def load(workspace: Workspace) -> SavedRun | None:
+    """The run to continue; None if there is none. Raises StateRefused."""
+    state = workspace.state
+    if not state.exists() or not any(state.iterdir()):
+        return None
+    path = state / _FILE
+    try:
+        content = json.loads(path.read_text("utf-8"))
+        if content["format"] != FORMAT:
+            raise StateRefused(workspace.output, f"its format is {content['format']}, not {FORMAT}")
+        if content["cluster"] is None:
+            return None
+        saved = SavedRun(**content["cluster"])
+    except FileNotFoundError:
+        raise StateRefused(workspace.output, f"{path} is missing") from None
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise StateRefused(workspace.output, f"{path} cannot be read: {error}") from error
+    if content["contracts"] not in {_contracts(), *map(_contracts, finished())}:
+        raise StateRefused(workspace.output, "it was made by a version with other contracts")
+    if not (state / "postgres" / "PG_VERSION").exists():
+        raise StateRefused(workspace.output, f"there is no database in {state / 'postgres'}")
+    try:
+        newest_block(state / "anvil.json")
+        deployments.load(_records(workspace), LOCAL_CHAIN_ID)
+    except (OSError, ValueError, RackstreamError) as error:
+        raise StateRefused(workspace.output, str(error)) from error
+    return saved
+
+
+def begin(workspace: Workspace) -> None:
+    """Delete an earlier run's state, and note that a new cluster is being set up."""
+    workspace.state.mkdir(exist_ok=True)
+    # Written first, so that a partly deleted state is never continued.
+    _write(workspace, None)
+    clear(workspace.state, keep=_FILE)
+
+
+def save(workspace: Workspace, run: SavedRun, deployment: Deployment) -> None:
+    """Let later runs continue this one. The chain must have a checkpoint."""
+    deployments.save(_records(workspace), deployment)
+    _write(workspace, asdict(run))
+
+
+def restore_record(workspace: Workspace, directory: Path) -> Deployment:
+    """The deployment record of this run, restored in `directory` if necessary.
+
+    If the record there includes this run's contracts, it is kept with all later deployments. The
+    record of another local chain is replaced.
+    """
+    own = deployments.load(_records(workspace), LOCAL_CHAIN_ID)
+    try:
+        present = deployments.load(directory, LOCAL_CHAIN_ID)
+    except RackstreamError:
+        present = Deployment(LOCAL_CHAIN_ID)
+    if _includes(present.contracts, own.contracts) and _includes(present.shares, own.shares):
+        return present
+    deployments.save(directory, own)
+    return own
+
+
+def serve_from(fleet: Path, url: str) -> None:
+    """Update the URL of the model's server in the fleet file: its port may have changed."""
+    content = json.loads(fleet.read_text("utf-8"))
+    for upstream in content["upstreams"]:
+        upstream["url"] = url
+    _replace(fleet, content)
+
+
+def _includes(whole: Mapping[Any, Any], part: Mapping[Any, Any]) -> bool:
+    return all(whole.get(key) == value for key, value in part.items())
+
+
+def _records(workspace: Workspace) -> Path:
+    return workspace.state / "deployments"
+
+
+def _contracts(release: str | None = None) -> str:
+    """A digest of all contracts' interfaces, by default in the newest release."""
+    return to_hex(keccak256(json.dumps(raw_abis(release), sort_keys=True).encode()))
+
+
+def _write(workspace: Workspace, cluster: dict[str, Any] | None) -> None:
+    content = {"format": FORMAT, "contracts": _contracts(), "cluster": cluster}
+    _replace(workspace.state / _FILE, content)
+
+
+def _replace(path: Path, content: Mapping[str, Any]) -> None:
+    """Write JSON atomically and durably."""
+    fresh = path.with_suffix(".new")
+    with fresh.open("w", encoding="utf-8") as file:
+        file.write(json.dumps(content, indent=2) + "\n")
+        file.flush()
+        os.fsync(file.fileno())
+    fresh.replace(path)

@@ -1,0 +1,361 @@
+"""Starts a local cluster's services: reporters, agents, keeper, gateway, model server, web pages.
+
+Each is a process with its own key. Reporters, keeper, gateway and web pages have a database each,
+and reporters a second key that pays for their transactions. All use the chain's time.
+"""
+
+from __future__ import annotations
+
+import http.client
+import sys
+import time
+import urllib.request
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from rackstream.dev.localnet import dev_accounts
+from rackstream.dev.localnet.cluster_setup import LocalCluster
+from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.dev.localnet.launcher import Launcher, PythonProgram
+from rackstream.dev.localnet.processes import (
+    ProcessFailure,
+    Program,
+    Supervisor,
+    service_environment,
+)
+from rackstream.errors import RackstreamError
+from rackstream.features.clusters import gpu_manifests
+
+HOST = "127.0.0.1"
+
+_READY_PATIENCE_SECONDS = 90.0
+
+
+@dataclass(frozen=True)
+class Telemetry:
+    """The trace that the agents replay (None: the synthetic one), its start and its settings.
+
+    Until `silent_until_ms` no agent was running: missing samples before that are downtime.
+    """
+
+    trace: Path | None
+    anchor_ms: int
+    is_repeated: bool
+    idle_watts: int
+    max_watts: int
+    silent_until_ms: int = 0
+    layout: str = ""
+
+
+@dataclass(frozen=True)
+class GatewayOptions:
+    """Settings of the gateway and the model's server.
+
+    Attributes:
+        fleet: The gateway's fleet file, with the operator's signed quote and the model's server.
+        context_tokens: Maximum length of a request and its answer together.
+        confirmations: Blocks until a collection is final. It must exceed the blocks between two
+            checkpoints of the node, so that a restart cannot undo a final collection.
+        collect_seconds: Time between two collections.
+        credit_usd6: Maximum debt of a payer, in 10⁻⁶ dollars.
+    """
+
+    port: int
+    upstream_port: int
+    fleet: Path
+    context_tokens: int
+    confirmations: int
+    collect_seconds: int
+    credit_usd6: int
+
+    @property
+    def url(self) -> str:
+        return f"http://{HOST}:{self.port}"
+
+    @property
+    def upstream_url(self) -> str:
+        return f"http://{HOST}:{self.upstream_port}"
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """A reporter's accounts and port."""
+
+    account: Account
+    transmitter: Account
+    port: int
+
+    @property
+    def url(self) -> str:
+        return f"http://{HOST}:{self.port}"
+
+
+def database_name(account: Account) -> str:
+    """The database of the service that has this account."""
+    return account.name.replace("-", "_")
+
+
+def is_answering(url: str) -> bool:
+    """Whether a GET request to `url` succeeds."""
+    try:
+        with urllib.request.urlopen(url, timeout=2) as answer:  # noqa: S310 - http, ours
+            return bool(answer.status == 200)
+    except (OSError, http.client.HTTPException):
+        return False
+
+
+class ServiceProcesses:
+    """The services of one cluster. `supervisor` restarts those that die."""
+
+    def __init__(
+        self,
+        opened: LocalCluster,
+        supervisor: Supervisor,
+        launcher: Launcher,
+        *,
+        rpc_url: str,
+        deployments: Path,
+        folder: Path,
+        logs: Path,
+        reporter_ports: Sequence[int],
+        database_url: Callable[[str], str],
+        poll_ms: int,
+    ) -> None:
+        """`database_url` returns the URL of a database by its name."""
+        self.opened = opened
+        self.reporters = tuple(
+            map(Endpoint, dev_accounts.REPORTERS, dev_accounts.TRANSMITTERS, reporter_ports)
+        )
+        self._supervisor = supervisor
+        self._launcher = launcher
+        self._rpc_url = rpc_url
+        self.deployments = deployments
+        self._folder = folder
+        self._logs = logs
+        self._database_url = database_url
+        self._poll_ms = poll_ms
+        self._programs: list[Program] = []
+
+    def start_reporters(self, on_ready: Callable[[str], None]) -> None:
+        """Start the reporters, wait until they are ready, and send them the GPU manifest.
+
+        Raises ProcessFailure.
+        """
+        programs = [self._reporter(endpoint) for endpoint in self.reporters]
+        self._start(programs)
+        for endpoint in self.reporters:
+            self._until_working(endpoint.account.name, endpoint.url)
+            self._give_manifest(endpoint)
+            on_ready(endpoint.account.name)
+
+    def start_agents(
+        self, agents: Sequence[Account], telemetry: Telemetry, on_ready: Callable[[str], None]
+    ) -> None:
+        """Start the agents, each for a part of the GPUs. Raises ProcessFailure."""
+        self._start([self._agent(number, agents, telemetry) for number in range(len(agents))])
+        for agent in agents:
+            on_ready(agent.name)
+
+    def start_keeper(self, interval_seconds: int, on_ready: Callable[[str], None]) -> None:
+        """Start a keeper that distributes any income at this interval. Raises ProcessFailure."""
+        self._start([self._keeper(interval_seconds)])
+        on_ready(dev_accounts.KEEPER_ACCOUNT.name)
+
+    def start_gateway(self, gateway: GatewayOptions, on_ready: Callable[[str], None]) -> None:
+        """Start the language model's server and the gateway. Raises ProcessFailure."""
+        self._start([self._upstream(gateway), self._gateway(gateway)])
+        on_ready("upstream")
+        self._until_working(dev_accounts.GATEWAY.name, gateway.url)
+        on_ready(dev_accounts.GATEWAY.name)
+
+    def start_web(self, port: int, on_ready: Callable[[str], None]) -> None:
+        """Start the web pages. Raises ProcessFailure."""
+        environment = service_environment(
+            RACKSTREAM_CHAIN_ID=str(self.opened.chain_id),
+            RACKSTREAM_RPC_URL=self._rpc_url,
+            RACKSTREAM_CLOCK="chain",
+            RACKSTREAM_WEB_DEPLOYMENTS_DIR=str(self.deployments),
+            RACKSTREAM_WEB_DATABASE_URL=self._database_url("web"),
+            RACKSTREAM_WEB_REPORTERS=",".join(endpoint.url for endpoint in self.reporters),
+            RACKSTREAM_WEB_HOST=HOST,
+            RACKSTREAM_WEB_PORT=str(port),
+        )
+        url = f"http://{HOST}:{port}/livez"
+        self._start(
+            [self._program("web", "rackstream.web", environment, lambda: is_answering(url))]
+        )
+        on_ready("web")
+
+    def stop(self) -> None:
+        """End all services."""
+        self._supervisor.release(self._programs)
+        self._programs.clear()
+
+    def _start(self, programs: Sequence[Program]) -> None:
+        for program in programs:
+            program.launch()
+            self._programs.append(program)
+        try:
+            for program in programs:
+                program.wait_until_ready()
+        finally:
+            # Including failed ones, so that closing the supervisor stops them.
+            for program in programs:
+                self._supervisor.add(program)
+
+    def _reporter(self, endpoint: Endpoint) -> Program:
+        name = endpoint.account.name
+        peers = ",".join(
+            f"{other.account.address}={other.url}"
+            for other in self.reporters
+            if other is not endpoint
+        )
+        environment = self._environment(
+            endpoint.account,
+            "ORACLE",
+            {
+                "DEPLOYMENTS_DIR": str(self.deployments),
+                "DATABASE_URL": self._database_url(database_name(endpoint.account)),
+                "DATA_DIR": str(self._folder / name),
+                "HOST": HOST,
+                "PORT": str(endpoint.port),
+                "PEERS": peers,
+                "TRANSMITTER_KEY": "0x" + endpoint.transmitter.key.hex(),
+                "POLL_MS": str(self._poll_ms),
+                "LOG_LEVEL": "info",
+            },
+        )
+        # /livez is enough: after a restart the reporter itself waits for chain and database.
+        return self._program(
+            name, "rackstream.oracle", environment, lambda: is_answering(f"{endpoint.url}/livez")
+        )
+
+    def _agent(self, number: int, agents: Sequence[Account], telemetry: Telemetry) -> Program:
+        agent = agents[number]
+        values = {
+            "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
+            "ORACLE": self.opened.oracle,
+            "CLUSTER_ID": str(self.opened.cluster_id),
+            "DATA_DIR": str(self._folder / agent.name),
+            "SOURCE": "self-made" if telemetry.trace is None else "trace",
+            "ANCHOR_MS": str(telemetry.anchor_ms),
+            "SILENT_UNTIL_MS": str(telemetry.silent_until_ms),
+            "LOOP": "true" if telemetry.is_repeated else "false",
+            "PARTITION": str(number),
+            "PARTITIONS": str(len(agents)),
+            "IDLE_WATTS": str(telemetry.idle_watts),
+            "PEAK_WATTS": str(telemetry.max_watts),
+            "POLL_MS": str(self._poll_ms),
+            "RETRY_MAX_S": "2",
+        }
+        if telemetry.trace is not None:
+            values["TRACE"] = str(telemetry.trace)
+        if telemetry.layout:
+            values["TRACE_LAYOUT"] = telemetry.layout
+        environment = self._environment(agent, "AGENT", values)
+        # An agent has no endpoint to check. It waits for the reporters itself.
+        return self._program(agent.name, "rackstream.agent", environment, lambda: True)
+
+    def _keeper(self, interval_seconds: int) -> Program:
+        keeper = dev_accounts.KEEPER_ACCOUNT
+        environment = self._environment(
+            keeper,
+            "KEEPER",
+            {
+                "DEPLOYMENTS_DIR": str(self.deployments),
+                "DATABASE_URL": self._database_url(database_name(keeper)),
+                "HOST": HOST,
+                "PORT": "0",
+                "POLL_MS": "1000",
+                "INTERVAL_S": str(interval_seconds),
+                "LEAST_USD6": "1",
+                "DAY_GWEI": str(10**9),
+                "TURN_S": "0",
+                "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
+                "LEASE_HOURS": "1",
+                "SHARE_LOAN_HOURS": "1",
+            },
+        )
+        # It takes any free port. It waits for chain and database itself.
+        return self._program(keeper.name, "rackstream.keeper", environment, lambda: True)
+
+    def _upstream(self, gateway: GatewayOptions) -> Program:
+        environment = service_environment(
+            RACKSTREAM_NGRAM_HOST=HOST,
+            RACKSTREAM_NGRAM_PORT=str(gateway.upstream_port),
+            RACKSTREAM_NGRAM_CONTEXT_TOKENS=str(gateway.context_tokens),
+        )
+        return self._program(
+            "upstream",
+            "rackstream.ngram",
+            environment,
+            lambda: is_answering(f"{gateway.upstream_url}/health"),
+        )
+
+    def _gateway(self, gateway: GatewayOptions) -> Program:
+        environment = self._environment(
+            dev_accounts.GATEWAY,
+            "GATEWAY",
+            {
+                "DEPLOYMENTS_DIR": str(self.deployments),
+                "DATABASE_URL": self._database_url(database_name(dev_accounts.GATEWAY)),
+                "FLEET": str(gateway.fleet),
+                "HOST": HOST,
+                "PORT": str(gateway.port),
+                "POLL_MS": str(self._poll_ms),
+                "CREDIT_USD6": str(gateway.credit_usd6),
+                "CONFIRMATIONS": str(gateway.confirmations),
+                "COLLECT_S": str(gateway.collect_seconds),
+                "LOG_LEVEL": "info",
+            },
+        )
+        return self._program(
+            dev_accounts.GATEWAY.name,
+            "rackstream.gateway",
+            environment,
+            lambda: is_answering(f"{gateway.url}/livez"),
+        )
+
+    def _environment(
+        self, account: Account, service: str, values: Mapping[str, str]
+    ) -> dict[str, str]:
+        prefix = f"RACKSTREAM_{service}_"
+        return service_environment(
+            RACKSTREAM_CHAIN_ID=str(self.opened.chain_id),
+            RACKSTREAM_RPC_URL=self._rpc_url,
+            RACKSTREAM_CLOCK="chain",
+            **{f"{prefix}KEY": "0x" + account.key.hex()},
+            **{f"{prefix}{name}": value for name, value in values.items()},
+        )
+
+    def _program(
+        self, name: str, module: str, environment: dict[str, str], is_ready: Callable[[], bool]
+    ) -> Program:
+        return PythonProgram(
+            name,
+            [sys.executable, "-m", module],
+            environment,
+            self._logs / f"{name}.log",
+            is_ready,
+            ready_seconds=90,
+            directory=self._folder,
+            launcher=self._launcher,
+        )
+
+    def _until_working(self, name: str, url: str) -> None:
+        deadline = time.monotonic() + _READY_PATIENCE_SECONDS
+        while not is_answering(f"{url}/readyz"):
+            self._supervisor.check()
+            if time.monotonic() > deadline:
+                raise ProcessFailure(
+                    f"{name} was not ready within {_READY_PATIENCE_SECONDS:.0f} seconds;"
+                    f" {url}/readyz shows the reason"
+                )
+            time.sleep(0.1)
+
+    def _give_manifest(self, endpoint: Endpoint) -> None:
+        try:
+            gpu_manifests.submit(endpoint.url, self.opened.gpus)
+        except RackstreamError as error:
+            raise ProcessFailure(f"{endpoint.account.name}: {error}") from error

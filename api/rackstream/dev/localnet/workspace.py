@@ -1,0 +1,65 @@
+"""The output folder of `rackstream demo` and `rackstream up`, for one command at a time."""
+
+from __future__ import annotations
+
+import fcntl
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from rackstream.dev.localnet.postgres import Postgres
+from rackstream.dev.localnet.processes import ProcessFailure, signals_deferred
+
+
+@dataclass(frozen=True)
+class Workspace:
+    """`output` contains the results, and the folders of the processes in it."""
+
+    output: Path
+
+    @property
+    def logs(self) -> Path:
+        return self.output / "logs"
+
+    @property
+    def state(self) -> Path:
+        return self.output / "state"
+
+
+def clear(folder: Path, keep: str = "") -> None:
+    """Create the folder, or delete everything in it except `keep`."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for one in folder.iterdir():
+        if one.name == keep:
+            continue
+        if one.is_dir() and not one.is_symlink():
+            shutil.rmtree(one, ignore_errors=True)
+        else:
+            one.unlink(missing_ok=True)
+
+
+@contextmanager
+def claimed(workspace: Workspace) -> Iterator[None]:
+    """Lock the workspace for this command, and stop a database that an earlier run left behind.
+
+    Raises ProcessFailure if another command uses the workspace.
+    """
+    workspace.output.mkdir(parents=True, exist_ok=True)
+    with (workspace.output / ".lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise ProcessFailure(
+                f"another command is running in {workspace.output}: stop it, or use another folder"
+                " (--out)"
+            ) from None
+        leftover = workspace.state / "postgres"
+        if (leftover / "postmaster.pid").exists():
+            # An earlier run was killed, and its database server may still be running.
+            abandoned = Postgres(leftover)
+            with signals_deferred():
+                abandoned.start()
+                abandoned.stop()
+        yield

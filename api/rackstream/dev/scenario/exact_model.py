@@ -1,0 +1,262 @@
+"""A cluster's money in exact integers, computed from the contracts' documentation and not from
+their code: who should have got what at any second.
+
+`life.py` compares it with the contracts every month. It also answers what no contract does yet:
+what a reserve for operating cost and debt service would change (`cushion_usd6`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from rackstream.dev.scenario.plan import (
+    BPS,
+    DAY,
+    HOUR,
+    MONTH_SECONDS,
+    YEAR_SECONDS,
+    LifePlan,
+    LoanPlan,
+)
+from rackstream.domain.revenue.repayment_tables import level_payments
+
+COST_SCALE: Final = HOUR * 1_000 * BPS
+"""Costs are counted in 1/COST_SCALE of 10⁻⁶ dollars, in which every formula is whole."""
+
+INTEREST_SCALE: Final = BPS * YEAR_SECONDS
+INDEX_BITS: Final = 72
+RATE_BITS: Final = 52
+STREAM_GRID: Final = 4 * HOUR
+GRACE_SECONDS: Final = 60 * DAY
+
+
+def _up(amount: int, divisor: int) -> int:
+    return -(-amount // divisor)
+
+
+@dataclass
+class DividedMoney:
+    """Money that is divided among units: 2⁻⁷² × 10⁻⁶ dollars a unit, the remainder carried."""
+
+    units: int
+    index: int = 0
+    remainder: int = 0
+
+    def add(self, scaled: int) -> None:
+        """Divide an amount of 2⁻⁷² × 10⁻⁶ dollars."""
+        more, self.remainder = divmod(scaled + self.remainder, self.units)
+        self.index += more
+
+    def of(self, units: int) -> int:
+        """What the holder of so many units got, in whole 10⁻⁶ dollars."""
+        return units * self.index >> INDEX_BITS
+
+
+@dataclass
+class LoanModel:
+    """A loan that was lent whole at one second, `since`."""
+
+    plan: LoanPlan
+    since: int
+    principal: int = field(init=False)
+    interest: int = 0
+    """All of it, paid or not, in 1/INTEREST_SCALE, until `until`."""
+    until: int = field(init=False)
+    assigned: int = 0
+    booked: int = 0
+    prepaid: int = 0
+    is_swept: bool = False
+    is_called: bool = False
+    """Whether the cluster has retired, so that everything is due."""
+    lender: DividedMoney = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.principal = self.plan.principal_usd6
+        self.until = self.since
+        self.table = (BPS, *level_payments(self.plan.rate_bps, self.plan.payments))
+        self.lender = DividedMoney(self.principal)
+
+    def interest_at(self, now: int) -> int:
+        """Interest so far, rounded up."""
+        scaled = self.interest + self.principal * self.plan.rate_bps * (now - self.until)
+        return _up(scaled, INTEREST_SCALE)
+
+    def allowed(self, now: int) -> int:
+        """Principal that the table lets stand."""
+        lent, elapsed = self.plan.principal_usd6, now - self.since
+        if elapsed <= 0:
+            return lent
+        month, into = divmod(elapsed, MONTH_SECONDS)
+        if month + 1 >= len(self.table):
+            return 0
+        before, after = self.table[month : month + 2]
+        points = before * (MONTH_SECONDS - into) + after * into
+        return lent * points // (BPS * MONTH_SECONDS)
+
+    def due(self, now: int) -> int:
+        """All that has fallen due from the waterfall until now."""
+        may_stand = 0 if self.is_swept or self.is_called else self.allowed(now)
+        return max(0, self.interest_at(now) + self.plan.principal_usd6 - may_stand - self.prepaid)
+
+    def owed(self, now: int) -> int:
+        """Interest and principal that were not booked as paid."""
+        return self.interest_at(now) + self.plan.principal_usd6 - self.booked - self.prepaid
+
+    def is_in_default(self, now: int) -> bool:
+        allowed = self.allowed(now - GRACE_SECONDS)
+        interest = _up(allowed * self.plan.rate_bps * GRACE_SECONDS, INTEREST_SCALE)
+        return self.owed(now) - (self.assigned - self.booked) > allowed + interest
+
+    def book(self, now: int) -> None:
+        """Divide among the lenders what the waterfall assigned."""
+        amount, self.booked = self.assigned - self.booked, self.assigned
+        self._pay(amount, now)
+
+    def repay(self, limit: int, now: int) -> int:
+        """Repay outside the waterfall, at most what is owed; what was taken."""
+        self.book(now)
+        taken = min(limit, self.owed(now))
+        self.prepaid += taken
+        self._pay(taken, now)
+        return taken
+
+    def _pay(self, amount: int, now: int) -> None:
+        if amount:
+            self.interest += self.principal * self.plan.rate_bps * (now - self.until)
+            self.until = now
+            self.principal = min(self.principal, self.owed(now))
+            self.lender.add(amount << INDEX_BITS)
+
+
+@dataclass
+class LifeModel:
+    """A live cluster. Its hours are reported at their end or later, before `distribute`."""
+
+    plan: LifePlan
+    starts_at: int
+    """The first measured second."""
+    holdings: Sequence[int]
+    """The holders' shares, in 10⁻⁶ of a share."""
+    loans: list[LoanModel] = field(default_factory=list)
+    cushion_usd6: int = 0
+    """Target of a reserve for operating cost and debt service, which no contract has."""
+    hours: int = 0
+    energy_wh: int = 0
+    received: int = 0
+    operator: int = 0
+    lenders: int = 0
+    reserve: int = 0
+    reserve_carry: int = 0
+    holders: int = 0
+    cushion: int = 0
+    cushion_returned: int = 0
+    last_hour: int | None = None
+    stream: DividedMoney = field(init=False)
+    stream_carry: int = 0
+    proceeds: DividedMoney = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.stream = DividedMoney(sum(self.holdings))
+        self.proceeds = DividedMoney(sum(self.holdings))
+
+    # -------------------------------------------------------------- operating cost
+
+    def report(self, hours: int, energy_wh: int) -> None:
+        """The next hours, with the energy of each."""
+        self.hours += hours
+        self.energy_wh += hours * energy_wh
+
+    def _cost(self, seconds: int, watt_seconds: int) -> int:
+        plan = self.plan
+        energy = watt_seconds * plan.pue_bps * plan.tariff_usd6
+        return energy + plan.gpus * seconds * plan.other_cost_usd6 * (COST_SCALE // HOUR)
+
+    def operator_due(self, now: int) -> int:
+        """Cost of the reported hours, and the most that the time since can cost, rounded up."""
+        seconds = self.hours * HOUR
+        most = self.plan.gpus * self.plan.watts
+        final = self._cost(seconds, min(self.energy_wh * HOUR, most * seconds))
+        if self.last_hour is not None and self.hours >= self.last_hour:
+            return final // COST_SCALE
+        since = now - self.starts_at - seconds
+        if self.last_hour is not None:
+            since = min(since, self.last_hour * HOUR - seconds)
+        return _up(final + self._cost(since, most * since), COST_SCALE)
+
+    def short_usd6(self, now: int) -> tuple[int, int]:
+        """What operator and lenders are due and have not got."""
+        lenders = sum(max(0, loan.due(now) - loan.assigned) for loan in self.loans)
+        return max(0, self.operator_due(now) - self.operator), lenders
+
+    # -------------------------------------------------------------- income
+
+    @property
+    def undistributed(self) -> int:
+        spent = self.operator + self.lenders + self.reserve + self.holders
+        return self.received - spent - (self.cushion - self.cushion_returned)
+
+    def receive(self, amount: int) -> None:
+        self.received += amount
+
+    def distribute(self, now: int) -> None:
+        """Raise each level to its due, by seniority; the rest is the holders'."""
+        has_ended = self.last_hour is not None and self.hours >= self.last_hour
+        if has_ended:
+            self.reserve = 0
+        self.operator = min(self.operator_due(now), self.operator + self.undistributed)
+        for loan in self.loans:
+            taken = min(self.undistributed, max(0, loan.due(now) - loan.assigned))
+            loan.assigned += taken
+            self.lenders += taken
+        held = self.cushion - self.cushion_returned
+        self.cushion += min(self.undistributed, max(0, self.cushion_usd6 - held))
+        if not has_ended:
+            scaled = self.undistributed * self.plan.reserve_bps + self.reserve_carry
+            kept, self.reserve_carry = divmod(scaled, BPS)
+            self.reserve += min(kept, max(0, self.plan.reserve_target_usd6 - self.reserve))
+        passed = self.undistributed
+        self.holders += passed
+        if passed:
+            self._stream(passed, now)
+
+    def _stream(self, amount: int, now: int) -> None:
+        """Counted at once: the model is asked for the holders' income when it has streamed."""
+        end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
+        rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
+        self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
+
+    def give_back(self, now: int) -> None:
+        """Let the cushion pay what operator and lenders lack, before the next distribution."""
+        self.cushion_returned += min(
+            self.cushion - self.cushion_returned, sum(self.short_usd6(now))
+        )
+
+    def holder_usd6(self, number: int) -> int:
+        """Income of a holder, once everything has streamed."""
+        return self.stream.of(self.holdings[number])
+
+    def proceeds_usd6(self, number: int) -> int:
+        """A holder's part of the GPUs' sale."""
+        return self.proceeds.of(self.holdings[number])
+
+    # -------------------------------------------------------------- the end
+
+    def wind_up(self, price: int, now: int) -> tuple[int, int, int]:
+        """Sell the GPUs: what lenders, operator and holders get of the price."""
+        self.distribute(now)
+        left = price
+        for loan in self.loans:
+            left -= loan.repay(left, now)
+        lenders = price - left
+        operator = min(left, self.short_usd6(now)[0])
+        if operator:
+            self.receive(operator)
+            self.distribute(now)
+            left -= operator
+        self.last_hour = (now - self.starts_at) // HOUR + 1
+        for loan in self.loans:
+            loan.is_called = True
+        self.proceeds.add(left << INDEX_BITS)
+        return lenders, operator, left

@@ -1,0 +1,58 @@
+"""An offering whose GPUs are never delivered: what the supplier returns goes to the subscribers."""
+
+from __future__ import annotations
+
+import time
+
+from rackstream.dev.scenario.life import ModelDiffers
+from rackstream.dev.scenario.offered_cluster import ANYONE, SUPPLIER, OfferedCluster
+from rackstream.dev.scenario.outcome import InvestorResult, LifeOutcome
+from rackstream.dev.scenario.plan import BPS, DAY, LifeEnding
+from rackstream.dev.scenario.quiet_chain import call
+
+
+def fail_order(offered: OfferedCluster) -> LifeOutcome:
+    """Let the time for the delivery pass, and refund everybody. Raises ModelDiffers."""
+    started = time.monotonic()
+    plan, chain, cluster = offered.plan, offered.chain, offered.cluster_id
+    sold = plan.shares * plan.share_price_usd6
+    deposit = sold * plan.on_order_bps // BPS
+    returned = deposit * (plan.returned_bps or 0) // BPS
+    if returned:
+        stablecoin = offered.system.stablecoin
+        chain.at(
+            offered.deliver_by - DAY,
+            [
+                call(SUPPLIER.address, stablecoin, "approve", offered.offering.address, returned),
+                call(SUPPLIER.address, offered.offering, "giveBack", cluster, returned),
+            ],
+        )
+    wallets = [one.account.address for one in offered.investors]
+    kept = deposit - returned
+    if kept < sold:
+        refunds = [
+            call(ANYONE.address, offered.offering, "refund", cluster, one) for one in wallets
+        ]
+        chain.at(offered.deliver_by, refunds)
+    balances = chain.read(*((offered.system.stablecoin, "balanceOf", (one,)) for one in wallets))
+    results = []
+    for one, balance in zip(offered.investors, balances, strict=True):
+        paid = one.shares * plan.share_price_usd6
+        refunded = paid - -(-paid * kept // sold)
+        if balance != refunded:
+            raise ModelDiffers("at the end", f"the refund of {one.account.name}", balance, refunded)
+        results.append(InvestorResult(one.account.name, one.shares, paid, refunded=refunded))
+    return LifeOutcome(
+        plan=plan,
+        ending=LifeEnding.NOT_DELIVERED,
+        months=(),
+        investors=tuple(results),
+        lenders=(),
+        operator=0,
+        reserve=0,
+        supplier=kept,
+        sale=None,
+        compared=len(results),
+        reports=0,
+        seconds=time.monotonic() - started,
+    )

@@ -1,0 +1,80 @@
+"""Signs a cluster's hourly reports and packs a day of them into one transaction.
+
+The oracle counts each hour in order, so years take tens of thousands of reports. A transaction
+costs more time than the report in it. A day's reports are therefore sent by the constructor of an
+empty contract, which passes each of them to the oracle.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.dev.scenario.plan import HOUR
+from rackstream.dev.scenario.quiet_chain import PlannedCall
+from rackstream.domain.signing.eip712 import Eip712Domain, word
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.domain.telemetry.reports import ClusterReport, report_digest
+from rackstream.types import Address, ClusterId, Digest, Epoch
+
+_POST: Final = keccak256(b"postReport((uint32,uint32,uint32,bytes32),uint256[],bytes)")[:4]
+_SIZE: Final = 4 + 12 * 32
+"""Bytes of a call with one cluster's figures and one signature."""
+
+
+def _relay(oracle: str) -> bytes:
+    """Code that sends each _SIZE bytes after itself to the oracle, and fails if one call does."""
+    size = b"\x61" + _SIZE.to_bytes(2)
+
+    def code(end: int, failed: int, length: int) -> bytes:
+        return b"".join(
+            (
+                b"\x61" + length.to_bytes(2) + b"\x5b",  # where = length; loop:
+                b"\x80\x38\x14\x61" + end.to_bytes(2) + b"\x57",  # if where == codesize: end
+                size + b"\x81\x5f\x39",  # copy a call's data
+                b"\x5f\x5f" + size + b"\x5f\x5f\x73" + bytes.fromhex(oracle[2:]) + b"\x5a\xf1",
+                b"\x15\x61" + failed.to_bytes(2) + b"\x57",  # if it failed: failed
+                size + b"\x01\x60\x03\x56",  # where += size; repeat
+                b"\x5b\x5f\x5f\xf3",  # end: an empty contract
+                b"\x5b\x3d\x5f\x5f\x3e\x3d\x5f\xfd",  # failed: with the oracle's error
+            )
+        )
+
+    length = len(code(0, 0, 0))
+    return code(length - 12, length - 8, length)
+
+
+@dataclass(frozen=True)
+class HourlyReports:
+    """The reports of one cluster, by a set with a single reporter."""
+
+    domain: Eip712Domain
+    reporter: Signer
+    set_id: int
+    cluster_id: ClusterId
+    gpus: int
+
+    def post(
+        self, sender: Address, first: int, count: int, energy_wh: int, *, busy: bool
+    ) -> PlannedCall:
+        """A transaction with the reports of `count` epochs. All GPUs are available."""
+        seconds = self.gpus * HOUR
+        used = seconds if busy else 0
+        figures = ClusterFigures(self.cluster_id, energy_wh, seconds, seconds, used, used)
+        report, packed = ClusterReport(figures, Digest(bytes(32))), figures.pack()
+        calls = [self._call(Epoch(epoch), report, packed) for epoch in range(first, first + count)]
+        oracle = self.domain.verifying_contract
+        return PlannedCall(
+            sender, None, _relay(oracle) + b"".join(calls), "MetricsOracle.postReport"
+        )
+
+    def _call(self, epoch: Epoch, report: ClusterReport, packed: int) -> bytes:
+        # The root of a tree with one leaf is the leaf.
+        root = report.leaf(epoch)
+        digest = report_digest(self.domain, self.set_id, epoch, 0, root, [packed])
+        signature = self.reporter.sign(digest)
+        words = (self.set_id, epoch, 0, int.from_bytes(root), 6 * 32, 8 * 32, 1, packed)
+        padded = word(len(signature)) + signature.ljust(96, b"\0")
+        return _POST + b"".join(map(word, words)) + padded

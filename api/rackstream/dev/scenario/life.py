@@ -1,0 +1,408 @@
+"""Runs a scenario month by month on the contracts, and compares them with the exact model.
+
+1. Install the GPUs, test them for a week, lend.
+2. Post each day's hourly reports. On each payday customers pay, the income is distributed, and
+   everybody's money is compared with the model, to the unit.
+3. Decide as trustee and lenders would: sweep cash while income covers debt service too little, sell
+   the GPUs after a default.
+4. Let the last income stream out, pay everybody, and count every dollar.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.chain.views import IncomeKind
+from rackstream.dev.scenario.exact_model import LifeModel, LoanModel
+from rackstream.dev.scenario.offered_cluster import (
+    ANYONE,
+    BUYER,
+    CUSTOMER,
+    LENDERS,
+    OPERATOR,
+    SUPPLIER,
+    TRUSTEE,
+    OfferedCluster,
+    accept_and_lend,
+    install,
+)
+from rackstream.dev.scenario.outcome import (
+    InvestorResult,
+    LenderResult,
+    LifeOutcome,
+    MonthResult,
+    Sale,
+)
+from rackstream.dev.scenario.plan import (
+    BPS,
+    DAY,
+    HOUR,
+    MONTH_HOURS,
+    MONTH_SECONDS,
+    TEST_DAYS,
+    USD,
+    LifeEnding,
+)
+from rackstream.dev.scenario.quiet_chain import PlannedCall, call
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import RackstreamError
+
+OnDay = Callable[[int], None]
+"""Called after each day, with the number of its month; 0 is the acceptance test."""
+
+_HOURS: Final = DAY // HOUR
+_SALE: Final = 0
+"""ProceedsKind.Sale."""
+
+_REASON: Final = keccak256(b"coverage below the loan agreement's")
+_CONTRACT_OF_SALE: Final = keccak256(b"contract of sale")
+
+
+class ModelDiffers(RackstreamError):
+    """A figure of the contracts is not the exact model's: a fault of one of the two."""
+
+    def __init__(self, when: str, figure: str, contracts: int, model: int) -> None:
+        super().__init__(
+            f"{when}: {figure} is {contracts:,} by the contracts, {model:,} by the exact model"
+        )
+
+
+@dataclass(frozen=True)
+class _Totals:
+    """The contracts' totals after a payday, for the next month's differences."""
+
+    operator: int
+    assigned: tuple[int, ...]
+    reserve: int
+    holders: int
+    costs: int
+    interest: tuple[int, ...]
+
+
+class Life:
+    """A cluster from its delivery on. Call `run` once."""
+
+    def __init__(self, offered: OfferedCluster, on_day: OnDay) -> None:
+        self._offered, self._on_day = offered, on_day
+        self._plan, self._system = offered.plan, offered.system
+        self._cluster = offered.cluster_id
+        self._started = time.monotonic()
+        self._compared = 0
+        self._months: list[MonthResult] = []
+        self._sale: Sale | None = None
+        self._seller: int | None = None
+        """The loan whose agent has agreed to sell the GPUs."""
+        self._waiting: list[PlannedCall] = []
+        """Transactions of the next block."""
+
+    def run(self) -> LifeOutcome:
+        """The whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
+        plan = self._plan
+        self._now = install(self._offered)
+        holdings = tuple(one.shares * USD for one in self._offered.investors)
+        self._model = LifeModel(plan, self._now, holdings)
+        self._pass_days(TEST_DAYS, 0)
+        self._waiting += accept_and_lend(self._offered)
+        self._model.loans = [LoanModel(loan, self._now) for loan in plan.loans]
+        nothing = (0,) * len(plan.loans)
+        self._before = _Totals(0, nothing, 0, 0, 0, nothing)
+        self._pay(0)
+        for month in range(1, plan.months + 1):
+            self._pass_days(MONTH_SECONDS // DAY, month)
+            self._pay(month)
+            if self._sale is not None:
+                break
+        return self._settle()
+
+    # -------------------------------------------------------------- a month
+
+    def _pass_days(self, days: int, month: int) -> None:
+        """Report each day at its end. The last day's reports are mined with what happens then."""
+        for day in range(days):
+            if day:
+                self._mine()
+            self._report(_HOURS, self._plan.energy_wh(month))
+            self._now += DAY
+            self._on_day(month)
+
+    def _mine(self) -> None:
+        self._offered.chain.at(self._now, self._waiting)
+        self._waiting = []
+
+    def _report(self, hours: int, energy_wh: int) -> None:
+        is_busy = energy_wh == self._plan.energy_wh(0)
+        reports, first = self._offered.reports, self._now // HOUR
+        self._waiting.append(reports.post(ANYONE.address, first, hours, energy_wh, busy=is_busy))
+        self._model.report(hours, energy_wh)
+
+    def _pay(self, month: int) -> None:
+        """Customers pay, the waterfall distributes, lenders book."""
+        income, model = self._plan.income_usd6(month), self._model
+        if income:
+            arguments = (self._cluster, income, int(IncomeKind.LEASE), bytes(32))
+            self._waiting.append(
+                call(CUSTOMER.address, self._system.waterfall, "receiveIncome", *arguments)
+            )
+            model.receive(income)
+        streamed = [model.holder_usd6(number) for number in range(len(model.holdings))]
+        before = self._defaults(f"before payday {month}", self._now - DAY) if month else ()
+        self._distribute()
+        self._mine()
+        defaults = self._defaults(f"month {month}", self._now)
+        result = self._compare(month, income, streamed, any((*before, *defaults)))
+        self._months.append(result)
+        self._decide_sweep(result)
+        if self._plan.resale_usd6:
+            self._decide_sale(result, defaults)
+
+    def _distribute(self) -> None:
+        self._waiting.append(
+            call(ANYONE.address, self._system.waterfall, "distribute", self._cluster)
+        )
+        self._model.distribute(self._now)
+        for loan, facility in zip(self._model.loans, self._offered.facilities, strict=True):
+            if loan.assigned > loan.booked:
+                self._waiting.append(call(ANYONE.address, facility, "book"))
+                loan.book(self._now)
+
+    # -------------------------------------------------------------- decisions
+
+    def _decide_sweep(self, result: MonthResult) -> None:
+        """What the trustee orders after a payday. It is mined with the next day's reports."""
+        if not self._plan.coverage_bps or result.coverage_bps is None:
+            return
+        is_low = result.coverage_bps < self._plan.coverage_bps
+        for loan, facility in zip(self._model.loans, self._offered.facilities, strict=True):
+            if loan.is_swept != is_low:
+                order = call(TRUSTEE.address, facility, "sweepCash", is_low, _REASON)
+                self._waiting.append(order)
+                loan.is_swept = is_low
+
+    def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
+        """Once the most senior loan is in default, its agent and the trustee agree to sell the
+        GPUs. If it still is on the next payday, after their notice, the buyer pays."""
+        lead = next((number for number, debt in enumerate(result.debts) if debt), None)
+        if lead is None or not defaults[lead]:
+            self._seller = None
+        elif lead == self._seller:
+            self._sell(result.number)
+        else:
+            self._seller = lead
+            self._waiting += self._offered.consent(
+                (TRUSTEE, LENDERS[lead]), self._offered.vehicle, "windUp", *self._price()
+            )
+
+    def _price(self) -> tuple[str, int, int, bytes]:
+        price = self._plan.gpus * self._plan.resale_usd6
+        return BUYER.address, price, _SALE, _CONTRACT_OF_SALE
+
+    def _sell(self, month: int) -> None:
+        """Sell the GPUs, a second after the payday."""
+        self._now += 1
+        self._waiting.append(self._offered.act(self._offered.vehicle, "windUp", *self._price()))
+        price = self._price()[1]
+        parts = self._model.wind_up(price, self._now)
+        self._sale = Sale(month, price, *parts, self._plan.prepaid_usd6(month))
+        self._mine()
+
+    # -------------------------------------------------------------- the end
+
+    def _settle(self) -> LifeOutcome:
+        """Let everything stream out, pay everybody, and count the dollars."""
+        if self._sale is not None:
+            # The hour in which the cluster retired is the last one that is measured.
+            self._report(1, self._plan.energy_wh(len(self._months)))
+            self._now += DAY
+            self._distribute()
+            self._mine()
+        self._now += 2 * DAY
+        offered, model, system = self._offered, self._model, self._system
+        owners = [one.account.address for one in offered.investors]
+        if model.operator:
+            self._waiting.append(
+                call(
+                    OPERATOR.address,
+                    system.waterfall,
+                    "withdrawOperatingCost",
+                    self._cluster,
+                    OPERATOR.address,
+                )
+            )
+        for lender, loan, facility in zip(LENDERS, model.loans, offered.facilities, strict=False):
+            if loan.booked + loan.prepaid:
+                self._waiting.append(call(ANYONE.address, facility, "claim", lender.address))
+        for number, owner in enumerate(owners):
+            if model.holder_usd6(number):
+                self._waiting.append(call(ANYONE.address, offered.share, "claimFor", owner))
+            if model.proceeds_usd6(number):
+                self._waiting.append(
+                    call(ANYONE.address, system.capital, "claimCapital", self._cluster, owner)
+                )
+        self._mine()
+        self._count_dollars()
+        debts = self._months[-1].debts
+        if self._sale is not None:
+            debts = tuple(loan.owed(self._now) for loan in model.loans)
+        return LifeOutcome(
+            plan=self._plan,
+            ending=LifeEnding.SOLD if self._sale else LifeEnding.RUNNING,
+            months=tuple(self._months),
+            investors=tuple(
+                InvestorResult(
+                    one.account.name,
+                    one.shares,
+                    one.shares * self._plan.share_price_usd6,
+                    income=model.holder_usd6(number),
+                    proceeds=model.proceeds_usd6(number),
+                )
+                for number, one in enumerate(offered.investors)
+            ),
+            lenders=tuple(
+                LenderResult(
+                    loan.plan.principal_usd6, loan.lender.of(loan.plan.principal_usd6), debt
+                )
+                for loan, debt in zip(model.loans, debts, strict=True)
+            ),
+            operator=model.operator,
+            reserve=model.reserve,
+            supplier=self._plan.price_usd6,
+            sale=self._sale,
+            compared=self._compared,
+            reports=model.hours,
+            seconds=time.monotonic() - self._started,
+        )
+
+    # -------------------------------------------------------------- contracts and model
+
+    def _equal(self, when: str, figures: Mapping[str, tuple[int, int]]) -> None:
+        for name, (contracts, model) in figures.items():
+            if contracts != model:
+                raise ModelDiffers(when, name, contracts, model)
+        self._compared += len(figures)
+
+    def _defaults(self, when: str, now: int) -> list[bool]:
+        """Which loans are in default at the newest block, which is of the second `now`."""
+        facilities, loans = self._offered.facilities, self._model.loans
+        answers = self._offered.chain.read(*((one, "isInDefault", ()) for one in facilities))
+        figures = {
+            f"default of loan {number}": (int(answer), int(loan.is_in_default(now)))
+            for number, (answer, loan) in enumerate(zip(answers, loans, strict=True), 1)
+        }
+        self._equal(when, figures)
+        return answers
+
+    def _compare(
+        self, month: int, income: int, streamed: Sequence[int], is_default: bool
+    ) -> MonthResult:
+        """Read the month's result from the contracts. `streamed` is the holders' earlier income."""
+        offered, model, now = self._offered, self._model, self._now
+        waterfall, plan = self._system.waterfall, self._plan
+        state, (_, assigned, _), *incomes = offered.chain.read(
+            (waterfall, "state", (self._cluster,)),
+            (waterfall, "tranches", (self._cluster,)),
+            *((offered.share, "earnedUsd6", (one.account.address,)) for one in offered.investors),
+        )
+        _, undistributed, operator, _, _, short, _, lenders, _, reserve, _, holders, _ = state
+        figures = {
+            "undistributed income": (undistributed, model.undistributed),
+            "the operator's money": (operator, model.operator),
+            "what the operator lacks": (short, model.short_usd6(now)[0]),
+            "the lenders' money": (lenders, model.lenders),
+            "the reserve": (reserve, model.reserve),
+            "the holders' money": (holders, model.holders),
+        }
+        for number, income_so_far in enumerate(incomes):
+            figures[f"income of {offered.investors[number].account.name}"] = (
+                income_so_far,
+                streamed[number],
+            )
+        interest, service, behind = [], 0, 0
+        for number, (loan, facility) in enumerate(
+            zip(model.loans, offered.facilities, strict=True)
+        ):
+            state, debt, due, before, after = offered.chain.read(
+                (facility, "loan", ()),
+                (facility, "debtUsd6", ()),
+                (facility, "serviceDueUsd6", (now,)),
+                (facility, "scheduledUsd6", (now - MONTH_SECONDS,)),
+                (facility, "scheduledUsd6", (now,)),
+            )
+            name = f"of loan {number + 1}"
+            figures |= {
+                f"money {name}": (assigned[number], loan.assigned),
+                f"debt {name}": (debt, loan.owed(now)),
+                f"principal {name}": (state[4], loan.principal),
+                f"interest {name}": (state[5], loan.interest_at(now)),
+                f"service due {name}": (due, loan.due(now)),
+            }
+            interest.append(state[5])
+            behind += max(0, debt - after)
+            if debt or loan.assigned > self._before.assigned[number]:
+                service += state[5] - self._before.interest[number] + before - after
+        self._equal(f"month {month}", figures)
+        costs = operator + short
+        earned = plan.gpus * MONTH_HOURS * plan.rent_usd6(month)
+        after_costs = earned - (costs - self._before.costs)
+        result = MonthResult(
+            number=month,
+            income=income,
+            operator=operator - self._before.operator,
+            lenders=tuple(
+                after - before
+                for after, before in zip(assigned, self._before.assigned, strict=True)
+            ),
+            reserve=reserve - self._before.reserve,
+            holders=holders - self._before.holders,
+            debts=tuple(loan.owed(now) for loan in model.loans),
+            coverage_bps=after_costs * BPS // service if month and service else None,
+            operator_short=short,
+            lenders_short=behind,
+            is_swept=any(
+                loan.is_swept and loan.assigned > before
+                for loan, before in zip(model.loans, self._before.assigned, strict=True)
+            ),
+            is_default=is_default,
+        )
+        self._before = _Totals(operator, tuple(assigned), reserve, holders, costs, tuple(interest))
+        return result
+
+    def _count_dollars(self) -> None:
+        """Everybody was paid: wallets have what the model says, contracts what is left,
+        and loans are owed the rest."""
+        offered, model, system = self._offered, self._model, self._system
+        expected = {
+            **{
+                one.account.name: (
+                    one.account.address,
+                    model.holder_usd6(number) + model.proceeds_usd6(number),
+                )
+                for number, one in enumerate(offered.investors)
+            },
+            **{
+                lender.name: (lender.address, loan.lender.of(loan.plan.principal_usd6))
+                for lender, loan in zip(LENDERS, model.loans, strict=False)
+            },
+            "the operator": (OPERATOR.address, model.operator),
+            "the supplier": (SUPPLIER.address, self._plan.price_usd6),
+            "the waterfall": (str(system.waterfall.address), model.reserve + model.undistributed),
+            "the offering": (str(offered.offering.address), 0),
+            "the vehicle": (str(offered.vehicle.address), 0),
+        }
+        balances = offered.chain.read(
+            *((system.stablecoin, "balanceOf", (address,)) for address, _ in expected.values())
+        )
+        debts = offered.chain.read(*((one, "debtUsd6", ()) for one in offered.facilities))
+        self._equal(
+            "at the end",
+            {
+                f"the balance of {name}": (balance, amount)
+                for (name, (_, amount)), balance in zip(expected.items(), balances, strict=True)
+            }
+            | {
+                f"debt of loan {number}": (debt, loan.owed(self._now))
+                for number, (debt, loan) in enumerate(zip(debts, model.loans, strict=True), 1)
+            },
+        )

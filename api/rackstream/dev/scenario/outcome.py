@@ -1,0 +1,125 @@
+"""What a scenario brought everybody, month by month. Amounts are in 10⁻⁶ dollars."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rackstream.dev.scenario.plan import BPS, LifeEnding, LifePlan
+
+
+@dataclass(frozen=True)
+class MonthResult:
+    """A month, as it stood after its payday.
+
+    Attributes:
+        income: Paid by customers on the payday.
+        operator, reserve, holders: What the payday brought them. Escrow that reports released is
+            deducted from the operator's.
+        lenders: The same for each loan.
+        debts: What each loan is owed.
+        coverage_bps: (rent earned − operating cost) ÷ (interest + principal due by the tables), in
+            1/10,000; None without a payment due.
+        operator_short, lenders_short: Due and not paid. A cash sweep makes no loan late.
+        is_swept: Whether a loan that sweeps cash received money.
+        is_default: Whether a loan was in default, on the payday or the day before.
+    """
+
+    number: int
+    income: int
+    operator: int
+    lenders: tuple[int, ...]
+    reserve: int
+    holders: int
+    debts: tuple[int, ...]
+    coverage_bps: int | None
+    operator_short: int
+    lenders_short: int
+    is_swept: bool
+    is_default: bool
+
+
+@dataclass(frozen=True)
+class InvestorResult:
+    """What an investor paid, and got from income, from the GPUs' sale and as a refund."""
+
+    name: str
+    shares: int
+    paid: int
+    income: int = 0
+    proceeds: int = 0
+    refunded: int = 0
+
+    @property
+    def received(self) -> int:
+        return self.income + self.proceeds + self.refunded
+
+
+@dataclass(frozen=True)
+class LenderResult:
+    """What a loan's lender lent and got back."""
+
+    lent: int
+    received: int
+    still_owed: int
+
+
+@dataclass(frozen=True)
+class Sale:
+    """Where the price of the used GPUs went.
+
+    Attributes:
+        prepaid_rent: Paid by customers for months after the sale, and owed to them.
+    """
+
+    month: int
+    price: int
+    lenders: int
+    operator: int
+    holders: int
+    prepaid_rent: int
+
+
+@dataclass(frozen=True)
+class LifeOutcome:
+    """A finished scenario.
+
+    Attributes:
+        months: Month 0 is the GPUs' acceptance.
+        compared: How many figures of the contracts were equal to the exact model's.
+        reports: Hours that the oracle counted.
+        supplier: What the supplier kept.
+    """
+
+    plan: LifePlan
+    ending: LifeEnding
+    months: tuple[MonthResult, ...]
+    investors: tuple[InvestorResult, ...]
+    lenders: tuple[LenderResult, ...]
+    operator: int
+    reserve: int
+    supplier: int
+    sale: Sale | None
+    compared: int
+    reports: int
+    seconds: float
+
+    @property
+    def income(self) -> int:
+        return sum(month.income for month in self.months)
+
+    @property
+    def lowest_coverage_bps(self) -> int | None:
+        return min(
+            (month.coverage_bps for month in self.months if month.coverage_bps is not None),
+            default=None,
+        )
+
+    def of_a_share(self, amount: int) -> int:
+        """A part of an amount for all holders."""
+        return amount // self.plan.shares
+
+    @property
+    def paid_back_bps(self) -> int:
+        """What investors received, in 1/10,000 of what they paid."""
+        paid = sum(one.paid for one in self.investors)
+        return sum(one.received for one in self.investors) * BPS // paid

@@ -1,0 +1,77 @@
+"""The scenarios that come with the product."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from rackstream.dev.scenario.plan import USD, LifePlan, LoanPlan, RentFrom
+
+_STARTER: Final = LifePlan(
+    name="64 GPUs, half paid by shares and half by a loan",
+    months=36,
+    gpus=64,
+    gpu_price_usd6=40_000 * USD,
+    watts=700,
+    idle_watts=90,
+    pue_bps=13_000,
+    tariff_usd6=92_900,
+    other_cost_usd6=250_000,
+    reserve_bps=1_000,
+    reserve_target_usd6=512_000 * USD,
+    shares=12_800,
+    share_price_usd6=100 * USD,
+    on_order_bps=5_000,
+    loans=(LoanPlan(1_280_000 * USD, 1_200, 36),),
+    rents=(RentFrom(1, 2_200_000),),
+)
+
+PRESETS: Final[Mapping[str, LifePlan]] = {
+    "starter": _STARTER,
+    "colossus": replace(
+        _STARTER,
+        name="A million GPUs: $7.5 billion of shares, $12.5 billion of loans",
+        months=60,
+        gpus=1_000_000,
+        gpu_price_usd6=20_000 * USD,
+        reserve_target_usd6=2_000_000_000 * USD,
+        shares=75_000_000,
+        loans=(
+            LoanPlan(9_000_000_000 * USD, 800, 60),
+            LoanPlan(3_500_000_000 * USD, 1_100, 60),
+        ),
+        rents=(RentFrom(1, 1_100_000), RentFrom(25, 1_000_000), RentFrom(43, 900_000)),
+    ),
+    "rents-fall": replace(
+        _STARTER,
+        name="Rents fall after a year; all income repays the loan until they recover",
+        rents=(RentFrom(1, 2_200_000), RentFrom(13, 1_400_000), RentFrom(18, 1_800_000)),
+        coverage_bps=12_500,
+    ),
+    "default": replace(
+        _STARTER,
+        name="The customer leaves after 14 months; the GPUs are sold",
+        months=24,
+        rents=(RentFrom(1, 2_200_000), RentFrom(15, 0)),
+        resale_usd6=16_000 * USD,
+    ),
+    "order-fails": replace(
+        _STARTER,
+        name="The GPUs are never delivered; the supplier returns 60 % of its deposit",
+        returned_bps=6_000,
+    ),
+    "rent-by-quarter": replace(
+        _STARTER,
+        name="Customers pay each quarter's rent in advance",
+        months=12,
+        months_in_advance=3,
+    ),
+    "rent-by-year": replace(
+        _STARTER,
+        name="Customers pay each year's rent in advance",
+        months=24,
+        months_in_advance=12,
+    ),
+}
+"""By name, as `rackstream scenario NAME` takes them."""

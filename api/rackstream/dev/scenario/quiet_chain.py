@@ -1,0 +1,176 @@
+"""A local chain that is fast enough for years of hourly reports.
+
+Anvil hashes its whole state for every block, which takes longer the more reports there are. A chain
+that forks another one does not. So an empty anvil runs beside the one that is used. Transactions
+are sent in groups, each with the second in which all of it happens.
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from eth_abi.abi import decode
+from eth_utils.abi import collapse_if_tuple
+
+from rackstream.chain.abi import decode_revert
+from rackstream.dev.localnet.anvil import HOST, MNEMONIC, Anvil, NodeGone, RpcRefused, rpc
+from rackstream.dev.localnet.processes import Program, free_ports, service_environment
+from rackstream.errors import ContractReverted
+from rackstream.types import Address
+
+_GAS_PRICE: Final = 10**9
+_GAS_LIMIT: Final = 25_000_000
+_TIMEOUT_SECONDS: Final = 120
+
+
+_Request = tuple[str, Sequence[object]]
+"""A method of JSON-RPC and its parameters."""
+
+
+@dataclass(frozen=True)
+class PlannedCall:
+    """A transaction. Without `to`, `data` runs as a new contract's constructor."""
+
+    sender: Address
+    to: str | None
+    data: bytes
+    does: str
+    """For error messages, such as "Waterfall.distribute"."""
+
+
+def call(sender: Address, contract: Any, function: str, *arguments: object) -> PlannedCall:
+    """A call of one of ape's contracts."""
+    data = bytes(getattr(contract, function).encode_input(*arguments))
+    does = f"{contract.contract_type.name}.{function}"
+    return PlannedCall(sender, str(contract.address), data, does)
+
+
+class QuietChain:
+    """Mines only when told to. Every transaction must succeed."""
+
+    def __init__(self, port: int) -> None:
+        self.url = f"http://{HOST}:{port}"
+        self._port = port
+        self._connection = http.client.HTTPConnection(HOST, port, timeout=_TIMEOUT_SECONDS)
+        self._nonces: dict[Address, int] = {}
+
+    def close(self) -> None:
+        """Close the connection to the node."""
+        self._connection.close()
+
+    def take_over(self) -> None:
+        """Stop mining each transaction by itself."""
+        self._ask([("evm_setAutomine", [False])])
+
+    def at(self, second: int, calls: Sequence[PlannedCall]) -> None:
+        """Mine one block with these transactions, in order. Raises ContractReverted."""
+        requests: list[_Request] = [("evm_setNextBlockTimestamp", [second])]
+        for one in calls:
+            nonce = self._nonces.get(one.sender)
+            if nonce is None:
+                nonce = int(self._ask([("eth_getTransactionCount", [one.sender, "latest"])])[0], 16)
+            self._nonces[one.sender] = nonce + 1
+            transaction = {
+                "from": one.sender,
+                "data": "0x" + one.data.hex(),
+                "gas": hex(_GAS_LIMIT),
+                "gasPrice": hex(_GAS_PRICE),
+                "nonce": hex(nonce),
+            }
+            requests.append(
+                ("eth_sendTransaction", [transaction | ({"to": one.to} if one.to else {})])
+            )
+        requests.append(("evm_mine", []))
+        hashes = self._ask(requests)[1:-1]
+        receipts = self._ask([("eth_getTransactionReceipt", [each]) for each in hashes])
+        for one, receipt in zip(calls, receipts, strict=True):
+            if receipt is None or receipt["status"] != "0x1":
+                raise self._refusal(one)
+
+    def _refusal(self, failed: PlannedCall) -> Exception:
+        """Why a transaction failed: it is run again, on the state after its block."""
+        request = {"from": failed.sender, "data": "0x" + failed.data.hex()}
+        if failed.to is not None:
+            request["to"] = failed.to
+        answer = self._post([("eth_call", [request, "latest"])])[0]
+        data = answer.get("error", {}).get("data")
+        if not isinstance(data, str):
+            return ContractReverted("Unknown", {"call": failed.does})
+        decoded = decode_revert(bytes.fromhex(data[2:]))
+        return ContractReverted(decoded.name, {"call": failed.does, **decoded.arguments})
+
+    def read(self, *asked: tuple[Any, str, Sequence[object]]) -> list[Any]:
+        """What views of ape's contracts answer, in one request. Structs are tuples."""
+        if not asked:
+            return []
+        requests: list[_Request] = []
+        for contract, function, arguments in asked:
+            data = bytes(getattr(contract, function).encode_input(*arguments))
+            request = {"to": str(contract.address), "data": "0x" + data.hex()}
+            requests.append(("eth_call", [request, "latest"]))
+        values = []
+        for (contract, function, _), answer in zip(asked, self._ask(requests), strict=True):
+            abi = next(
+                one for one in contract.contract_type.view_methods if one.name == function
+            ).model_dump(mode="json")
+            types = [collapse_if_tuple(output) for output in abi["outputs"]]
+            decoded = decode(types, bytes.fromhex(answer[2:]))
+            values.append(decoded[0] if len(decoded) == 1 else decoded)
+        return values
+
+    def _ask(self, requests: Sequence[_Request]) -> list[Any]:
+        """The results. Raises RpcRefused."""
+        answers = self._post(requests)
+        for (method, _), answer in zip(requests, answers, strict=True):
+            if "error" in answer:
+                raise RpcRefused(f"{method}: {answer['error'].get('message', answer['error'])}")
+        return [answer["result"] for answer in answers]
+
+    def _post(self, requests: Sequence[_Request]) -> list[Any]:
+        body = [
+            {"jsonrpc": "2.0", "id": number, "method": method, "params": parameters}
+            for number, (method, parameters) in enumerate(requests)
+        ]
+        self._connection.request(
+            "POST", "/", json.dumps(body), {"Content-Type": "application/json"}
+        )
+        answers = json.loads(self._connection.getresponse().read())
+        return sorted(answers, key=lambda one: int(one["id"]))
+
+
+@contextmanager
+def quiet_chain(folder: Path, genesis_time: int) -> Iterator[QuietChain]:
+    """Start both nodes, and stop them at the end. Their logs are in `folder`."""
+    empty_port, port = free_ports(2)
+    empty = Anvil(
+        empty_port, folder / "anvil.json", folder / "empty.log", genesis_time=genesis_time
+    )
+    command = [
+        "anvil", "--silent", "--host", HOST, "--port", str(port),
+        "--fork-url", empty.url, "--no-storage-caching", "--prune-history", "--order", "fifo",
+        "--accounts", "40", "--mnemonic", MNEMONIC, "--hardfork", "cancun",
+        "--gas-limit", str(20 * _GAS_LIMIT), "--block-base-fee-per-gas", "0",
+    ]  # fmt: skip
+
+    def answers() -> bool:
+        try:
+            rpc(port, "eth_chainId", timeout=2)
+        except (NodeGone, RpcRefused):
+            return False
+        return True
+
+    used = Program("anvil", command, service_environment(), folder / "anvil.log", answers)
+    with ExitStack() as started:
+        empty.start()
+        started.callback(empty.stop)
+        used.start()
+        started.callback(used.stop)
+        chain = QuietChain(port)
+        started.callback(chain.close)
+        yield chain

@@ -1,0 +1,103 @@
+"""Runs a scenario by name or file, from the empty chain to the chart."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from rich.console import Console
+from rich.markup import escape
+
+from rackstream.dev.demo.progress import ProgressDisplay
+from rackstream.dev.localnet.anvil_installation import ensure_anvil
+from rackstream.dev.localnet.cluster_setup import connected
+from rackstream.dev.localnet.processes import stopped_by_signals
+from rackstream.dev.localnet.workspace import Workspace, claimed, clear
+from rackstream.dev.scenario.failed_order import fail_order
+from rackstream.dev.scenario.life import Life
+from rackstream.dev.scenario.life_chart import draw_outcome
+from rackstream.dev.scenario.offered_cluster import offer, sell_shares
+from rackstream.dev.scenario.outcome import LifeOutcome
+from rackstream.dev.scenario.payment_reserve import reserve_results
+from rackstream.dev.scenario.plan import DAY, MONTH_SECONDS, TEST_DAYS, LifeEnding, LifePlan
+from rackstream.dev.scenario.presets import PRESETS
+from rackstream.dev.scenario.quiet_chain import quiet_chain
+from rackstream.dev.scenario.scenario_file import read_plan
+from rackstream.dev.scenario.summary import as_json, print_summary
+from rackstream.errors import Malformed
+from rackstream.kit.cli.failures import describe_error
+from rackstream.logs import redact_libraries
+
+GENESIS_TIME: Final = 1_798_761_600
+"""2027-01-01. Every run has the same times, and so the same figures."""
+
+
+def plan_of(name: str, months: int | None) -> tuple[str, LifePlan]:
+    """The scenario of that name or in that file, and a name for its folder. Raises InvalidInput."""
+    if name in PRESETS:
+        plan = PRESETS[name]
+    elif name.lower().endswith(".toml"):
+        plan = read_plan(Path(name).expanduser())
+    else:
+        raise Malformed("scenario", name, f"one of {', '.join(PRESETS)}, or a .toml file")
+    return Path(name).stem, replace(plan, months=months) if months is not None else plan
+
+
+def run_scenario(name: str, months: int | None, output: Path) -> int:
+    """Run a scenario and report it; the exit status."""
+    redact_libraries()
+    console, errors = Console(), Console(stderr=True)
+    try:
+        label, plan = plan_of(name, months)
+        with stopped_by_signals():
+            workspace = Workspace(output.resolve() / label)
+            outcome = live(plan, workspace, console)
+    except KeyboardInterrupt:
+        errors.print("interrupted; all processes have ended", highlight=False)
+        return 130
+    except Exception as error:
+        words = describe_error(error)
+        if words is None:
+            raise
+        errors.print(escape(words), style="bold red", highlight=False)
+        return 1
+    reserves = reserve_results(plan) if _has_comparable_reserves(outcome) else ()
+    chart, figures = workspace.output / "chart.png", workspace.output / "figures.json"
+    draw_outcome(outcome, chart)
+    figures.write_text(json.dumps(as_json(outcome, reserves), indent=2, ensure_ascii=False) + "\n")
+    print_summary(outcome, reserves, {"chart": chart, "figures": figures}, console)
+    return 0
+
+
+def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
+    """Reserves matter for rent in advance. They are computed without sales and cash sweeps."""
+    is_plain = outcome.ending is LifeEnding.RUNNING and not any(
+        month.is_swept for month in outcome.months
+    )
+    return outcome.plan.months_in_advance > 0 and is_plain
+
+
+def live(plan: LifePlan, workspace: Workspace, console: Console) -> LifeOutcome:
+    """Run a scenario on a chain of its own."""
+    display = ProgressDisplay(console)
+    with claimed(workspace), display.progress:
+        clear(workspace.logs)
+        ensure_anvil(display.say)
+        task = display.task("starting a chain", 3)
+        with quiet_chain(workspace.logs, GENESIS_TIME) as chain, connected(chain.url):
+            display.step(task, "deploying the contracts")
+            offered = offer(chain, plan, GENESIS_TIME)
+            display.step(task, "selling the shares")
+            sell_shares(offered)
+            display.step(task, "shares sold")
+            if plan.returned_bps is not None:
+                return fail_order(offered)
+            task = display.task("months", TEST_DAYS + plan.months * MONTH_SECONDS // DAY)
+
+            def on_day(month: int) -> None:
+                note = f"month {month} of {plan.months}" if month else "testing the GPUs"
+                display.step(task, note)
+
+            return Life(offered, on_day).run()

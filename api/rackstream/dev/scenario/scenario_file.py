@@ -1,0 +1,155 @@
+"""Reads a scenario with a user's own numbers from a TOML file.
+
+```toml
+name = "Our first 64 GPUs"
+months = 36
+
+[gpus]
+count = 64
+price = 40000                     # dollars for one, installed
+powerWatts = 700                  # what a rented GPU draws
+idleWatts = 90                    # and one that nobody rents
+pue = 1.3
+energyPerKwh = 0.0929
+otherCostPerHour = 0.25           # space, network, staff, for one GPU
+reservePercent = 10               # of what operator and lenders leave, for replacements
+reserveTarget = 512000
+resalePrice = 16000               # optional: what a buyer pays for a GPU after a default
+
+[shares]
+count = 12800
+price = 100
+onOrderPercent = 50               # what the supplier gets before it delivers
+returnedPercent = 60              # optional: the GPUs never come, and it returns this part
+
+[[loans]]                         # the most senior first; none, if shares pay for everything
+principal = 1280000
+ratePercent = 12                  # interest a year
+payments = 36                     # equal ones, a month apart
+
+[rent]
+perGpuHour = [{ fromMonth = 1, price = 2.20 }, { fromMonth = 13, price = 1.40 }]
+monthsInAdvance = 0               # optional; 0: customers pay at the end of the month
+leastCoverage = 1.25              # optional: below it, all income repays the loans
+```
+
+Amounts are exact: at most six decimals, a dot before them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from rackstream.config_files import check_keys, read_table
+from rackstream.dev.scenario.plan import BPS, USD, LifePlan, LoanPlan, RentFrom
+from rackstream.domain.amounts import parse_amount
+from rackstream.errors import Malformed
+
+_MAX_BYTES: Final = 100_000
+
+
+_KEYS: Final = {
+    "": ("name", "months", "gpus", "shares", "loans", "rent"),
+    "gpus": (
+        "count", "price", "powerWatts", "idleWatts", "pue", "energyPerKwh", "otherCostPerHour",
+        "reservePercent", "reserveTarget", "resalePrice",
+    ),
+    "shares": ("count", "price", "onOrderPercent", "returnedPercent"),
+    "loans": ("principal", "ratePercent", "payments"),
+    "rent": ("perGpuHour", "monthsInAdvance", "leastCoverage"),
+    "rent.perGpuHour": ("fromMonth", "price"),
+}  # fmt: skip
+
+
+class _Table:
+    """One table of the file."""
+
+    def __init__(self, name: str, value: object) -> None:
+        if not isinstance(value, dict):
+            raise Malformed(name or "file", value, "a table of fields")
+        check_keys(value, _KEYS[name.partition("[")[0]], name or "the scenario")
+        self._name, self._fields = name, value
+
+    def _take(self, field: str, default: object = None) -> tuple[str, Any]:
+        value = self._fields.get(field, default)
+        name = f"{self._name}.{field}" if self._name else field
+        if value is None:
+            raise Malformed(name, None, "a value")
+        return name, value
+
+    def text(self, field: str) -> str:
+        name, value = self._take(field)
+        if not isinstance(value, str) or not value.strip():
+            raise Malformed(name, value, "a text")
+        return value.strip()
+
+    def number(self, field: str, unit: int, default: object = None) -> int:
+        """A number with as many decimals as `unit` has zeros, as a whole number of 1/unit."""
+        name, value = self._take(field, default)
+        if isinstance(value, bool):
+            raise Malformed(name, value, "a number")
+        amount, rest = divmod(parse_amount(value, name) * unit, USD)
+        if rest:
+            places = len(str(unit)) - 1
+            raise Malformed(
+                name, value, f"at most {places} decimals" if places else "a whole number"
+            )
+        return amount
+
+    def optional_number(self, field: str, unit: int) -> int | None:
+        return self.number(field, unit) if field in self._fields else None
+
+    def table(self, field: str) -> _Table:
+        return _Table(*self._take(field))
+
+    def tables(self, field: str, default: object = None) -> list[_Table]:
+        name, value = self._take(field, default)
+        if not isinstance(value, list):
+            raise Malformed(name, value, "a list of tables")
+        return [_Table(f"{name}[{number}]", one) for number, one in enumerate(value, 1)]
+
+
+def read_plan(path: Path) -> LifePlan:
+    """Read a scenario. Raises InvalidInput with the field, its value and the limit."""
+    # As text, prices keep the decimals that were typed.
+    return parse_plan(read_table(path, _MAX_BYTES, parse_float=str))
+
+
+def parse_plan(document: Mapping[str, object]) -> LifePlan:
+    """A scenario from the fields of its file. Raises InvalidInput."""
+    top = _Table("", document)
+    gpus, shares, rent = top.table("gpus"), top.table("shares"), top.table("rent")
+    loans, prices = top.tables("loans", []), rent.tables("perGpuHour")
+    return LifePlan(
+        name=top.text("name"),
+        months=top.number("months", 1),
+        gpus=gpus.number("count", 1),
+        gpu_price_usd6=gpus.number("price", USD),
+        watts=gpus.number("powerWatts", 1),
+        idle_watts=gpus.number("idleWatts", 1),
+        pue_bps=gpus.number("pue", BPS),
+        tariff_usd6=gpus.number("energyPerKwh", USD),
+        other_cost_usd6=gpus.number("otherCostPerHour", USD),
+        reserve_bps=gpus.number("reservePercent", 100),
+        reserve_target_usd6=gpus.number("reserveTarget", USD),
+        resale_usd6=gpus.number("resalePrice", USD, 0),
+        shares=shares.number("count", 1),
+        share_price_usd6=shares.number("price", USD),
+        on_order_bps=shares.number("onOrderPercent", 100),
+        returned_bps=shares.optional_number("returnedPercent", 100),
+        loans=tuple(
+            LoanPlan(
+                loan.number("principal", USD),
+                loan.number("ratePercent", 100),
+                loan.number("payments", 1),
+            )
+            for loan in loans
+        ),
+        rents=tuple(
+            RentFrom(one.number("fromMonth", 1), one.number("price", USD)) for one in prices
+        ),
+        months_in_advance=rent.number("monthsInAdvance", 1, 0),
+        coverage_bps=rent.number("leastCoverage", BPS, 0),
+    )

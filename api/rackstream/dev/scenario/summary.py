@@ -1,0 +1,253 @@
+"""A scenario's result on one screen, and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict
+from itertools import groupby
+from pathlib import Path
+from typing import Any, Final
+
+from rich.console import Console
+from rich.markup import escape
+from rich.table import Table
+
+from rackstream.dev.scenario.outcome import LifeOutcome, MonthResult
+from rackstream.dev.scenario.payment_reserve import ReserveResult
+from rackstream.dev.scenario.plan import LifeEnding
+from rackstream.formatting import dollars
+
+WIDTH: Final = 88
+"""Columns at most, however wide the terminal is."""
+
+_MONTHS_A_YEAR: Final = 12
+
+
+def print_summary(
+    outcome: LifeOutcome,
+    reserves: Sequence[ReserveResult],
+    files: Mapping[str, Path],
+    output: Console,
+) -> None:
+    """Who paid and got what, each year, what went wrong, and whether the exact model agrees."""
+    width = min(output.width, WIDTH)
+    plan = outcome.plan
+    output.print(f"\n[bold]{escape(plan.name)}[/]", highlight=False, width=width)
+    output.print(_facts(outcome), highlight=False, width=width)
+    output.print()
+    output.print(_people(outcome))
+    if outcome.months:
+        output.print()
+        output.print(_years(outcome))
+    output.print()
+    for note in notes(outcome):
+        output.print(f"• {note}", highlight=False, width=width)
+    if reserves:
+        output.print()
+        output.print(_reserves(reserves))
+    output.print(
+        f"\n[bold green]Contracts and exact model agree in all {outcome.compared:,} figures, to"
+        " $0.000001.[/]",
+        highlight=False,
+        width=width,
+    )
+    for what, path in files.items():
+        output.print(f"{what:9}{escape(str(path))}", soft_wrap=True, highlight=False)
+
+
+def ratio(bps: int) -> str:
+    """1/10,000 as a number with two decimals, rounded towards zero."""
+    whole, part = divmod(abs(bps) // 100, 100)
+    return f"{'-' if bps < 0 else ''}{whole}.{part:02d}"
+
+
+def _short(usd6: int) -> str:
+    """Whole dollars; from a hundred million on in millions, from ten billion on in billions."""
+    whole = usd6 // 10**6
+    if whole >= 10**10:
+        return f"${whole / 10**9:,.2f}bn"
+    return f"${whole / 10**6:,.1f}m" if whole >= 10**8 else f"${whole:,}"
+
+
+def _facts(outcome: LifeOutcome) -> str:
+    plan = outcome.plan
+    months = max(len(outcome.months) - 1, 0)
+    facts = [f"{plan.gpus:,} GPUs for {_short(plan.price_usd6)}"]
+    if months:
+        facts += [f"{months} months", f"{outcome.reports:,} hourly reports"]
+    return ", ".join(facts)
+
+
+def _table(title: str, columns: Sequence[str]) -> Table:
+    table = Table(title=title, title_justify="left", title_style="bold", box=None, pad_edge=False)
+    for number, column in enumerate(columns):
+        table.add_column(column, justify="right" if number else "left", no_wrap=number > 0)
+    return table
+
+
+def _people(outcome: LifeOutcome) -> Table:
+    plan = outcome.plan
+    paid = sum(one.paid for one in outcome.investors)
+    received = sum(one.received for one in outcome.investors)
+    table = _table(
+        "Who paid and who got what", ("", "paid", "got", "a share", "of it back", "still owed")
+    )
+    table.add_row(
+        f"holders of {plan.shares:,} shares",
+        _short(paid),
+        _short(received),
+        dollars(outcome.of_a_share(received)),
+        f"{outcome.paid_back_bps // 100} %",
+        "",
+    )
+    for number, lender in enumerate(outcome.lenders, 1):
+        name = "lender" if len(outcome.lenders) == 1 else f"lender {number}"
+        owed = _short(lender.still_owed)
+        share = f"{lender.received * 100 // lender.lent} %"
+        table.add_row(name, _short(lender.lent), _short(lender.received), "", share, owed)
+    if outcome.ending is LifeEnding.NOT_DELIVERED:
+        table.add_row("supplier", "", _short(outcome.supplier))
+        return table
+    table.add_row("operator (power, running costs)", "", _short(outcome.operator))
+    if outcome.reserve:
+        table.add_row("reserve for replacements", "", _short(outcome.reserve))
+    return table
+
+
+def _years(outcome: LifeOutcome) -> Table:
+    columns = (
+        "",
+        "rent paid",
+        "operator",
+        "lenders",
+        "holders",
+        "a share",
+        "debt left",
+        "coverage",
+    )
+    table = _table("Year by year", columns)
+    paid = [month for month in outcome.months if month.number or month.income]
+    is_ahead = outcome.plan.months_in_advance > 0
+
+    def year(month: MonthResult) -> int:
+        """The year to which a payday's rent belongs."""
+        first = min(month.number, paid[-1].number - 1) if is_ahead else max(month.number - 1, 0)
+        return first // _MONTHS_A_YEAR + 1
+
+    for number, group in groupby(paid, key=year):
+        months = list(group)
+        holders = sum(month.holders for month in months)
+        is_last = months[-1] is outcome.months[-1]
+        debt = sum(one.still_owed for one in outcome.lenders) if is_last else sum(months[-1].debts)
+        coverages = [one.coverage_bps for one in months if one.coverage_bps is not None]
+        table.add_row(
+            f"year {number}",
+            _short(sum(month.income for month in months)),
+            _short(sum(month.operator for month in months)),
+            _short(sum(sum(month.lenders) for month in months)),
+            _short(holders),
+            dollars(outcome.of_a_share(holders)),
+            _short(debt),
+            ratio(min(coverages)) if coverages else "–",
+        )
+    return table
+
+
+def notes(outcome: LifeOutcome) -> Iterator[str]:
+    """What a founder has to know of this life, in sentences."""
+    months = outcome.months
+    if outcome.ending is LifeEnding.NOT_DELIVERED:
+        yield (
+            f"The GPUs never came. The supplier kept {_short(outcome.supplier)} of its deposit; all"
+            " other money went back to the subscribers."
+        )
+        return
+    lowest = outcome.lowest_coverage_bps
+    if lowest is not None:
+        when = next(month.number for month in months if month.coverage_bps == lowest)
+        yield (
+            f"Coverage is rent after operating cost ÷ debt service; the table shows each year's"
+            f" lowest. Overall it was {ratio(lowest)}, in month {when}."
+        )
+    swept = [month.number for month in months if month.is_swept]
+    if swept:
+        yield f"Cash sweep in {_span(swept)}: all income after operating cost repaid the loans."
+    late = max(months, key=lambda month: month.operator_short + month.lenders_short)
+    if late.number and late.operator_short + late.lenders_short:
+        yield (
+            f"Most behind in month {late.number}: the operator lacked"
+            f" {_short(late.operator_short)}, the lenders {_short(late.lenders_short)}."
+        )
+    defaults = [month.number for month in months if month.is_default]
+    if defaults:
+        yield f"A loan was in default in {_span(defaults)}."
+    if outcome.sale is not None:
+        sale = outcome.sale
+        yield (
+            f"Sold in month {sale.month} for {_short(sale.price)}: lenders {_short(sale.lenders)},"
+            f" operator {_short(sale.operator)}, holders {_short(sale.holders)}."
+        )
+        if sale.prepaid_rent:
+            yield (
+                f"Still owed to customers: {_short(sale.prepaid_rent)} of rent that they had paid"
+                " for months after the sale."
+            )
+
+
+def _span(months: Sequence[int]) -> str:
+    """Months as ranges, such as "months 3–5, 9"."""
+    ranges = []
+    for _, group in groupby(enumerate(months), key=lambda pair: pair[1] - pair[0]):
+        numbers = [number for _, number in group]
+        ranges.append(f"{numbers[0]}–{numbers[-1]}" if numbers[1:] else str(numbers[0]))
+    return ("month " if len(months) == 1 else "months ") + ", ".join(ranges)
+
+
+def _reserves(results: Sequence[ReserveResult]) -> Table:
+    table = _table(
+        "With a reserve for operating cost and debt service",
+        ("", "held back", "operator lacks", "lenders lack", "months in default"),
+    )
+    for one in results:
+        table.add_row(
+            f"{one.days} days" if one.days else "none, as today",
+            _short(one.target),
+            _short(one.operator_short),
+            _short(one.lenders_short),
+            str(one.default_months),
+        )
+    return table
+
+
+def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str, Any]:
+    """All figures. Amounts are texts of whole 10⁻⁶ dollars, because JSON numbers are not exact."""
+    document = {
+        **asdict(outcome),
+        "reserves": [asdict(one) for one in reserves],
+        "paidBack": ratio(outcome.paid_back_bps),
+    }
+    del document["seconds"]
+    converted = _converted(document)
+    assert isinstance(converted, dict)
+    return converted
+
+
+_COUNTS: Final = frozenset(
+    {"number", "month", "months", "gpus", "shares", "payments", "compared", "reports", "days"}
+    | {"watts", "idleWatts", "monthsInAdvance", "defaultMonths"}
+)
+
+
+def _converted(value: object, name: str = "") -> object:
+    if isinstance(value, dict):
+        return {_camel(key): _converted(one, _camel(key)) for key, one in value.items()}
+    if isinstance(value, list | tuple):
+        return [_converted(one, name) for one in value]
+    if isinstance(value, bool) or value is None or not isinstance(value, int):
+        return value
+    return value if name in _COUNTS or name.endswith("Bps") else str(value)
+
+
+def _camel(name: str) -> str:
+    first, *rest = name.split("_")
+    return first + "".join(part.capitalize() for part in rest)

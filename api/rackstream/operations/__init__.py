@@ -1,1 +1,0 @@
-"""Commands and console for issuers, operators, investors and customers."""
