@@ -133,7 +133,9 @@ def _signature(entry: AbiEntry) -> str:
 
 @cache
 def _struct(names: tuple[str, ...]) -> Callable[[Iterable[Any]], tuple[Any, ...]]:
-    return namedtuple("Struct", names, rename=True)._make
+    kind: Any = namedtuple("Struct", names, rename=True)
+    make: Callable[[Iterable[Any]], tuple[Any, ...]] = kind._make
+    return make
 
 
 def _named(parameter: AbiEntry, value: Any) -> Any:

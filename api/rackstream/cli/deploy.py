@@ -156,6 +156,7 @@ def deploy_with_ape(
     `confirm` gets the deployer, the roles and the missing contracts, and says whether to go on.
     """
     from rackstream.chain.deployments import DIRECTORY, PER_CLUSTER
+    from rackstream.cli.granted_roles import granted_so_far
     from rackstream.deployment import rollout
     from rackstream.deployment.record import Record
     from rackstream.kit.cli.ape_bridge import signing_account
@@ -169,7 +170,7 @@ def deploy_with_ape(
         )
     deployer, folder = signing_account(account), Path(deployments or DIRECTORY)
     is_rehearsal = rollout.is_temporary_chain()
-    known = {} if is_rehearsal else rollout.granted_so_far(Record(folder))
+    known = {} if is_rehearsal else granted_so_far(Record(folder))
     chosen = rollout.holders_of(
         deployer,
         {role: who or next(iter(known.get(role, ())), None) for role, who in holders.items()},

@@ -36,7 +36,7 @@ def _services(extra: str | None, *names: str) -> dict[str, _Entry]:
 
 COMMANDS: Final = {
     "platform": _Entry("cli.platform:platform"),
-    **_nouns("platform", "dev"),
+    "dev": _Entry("cli.dev:dev"),
     "cluster": _Entry("cli.cluster:cluster"),
     "portfolio": _Entry("cli.portfolio:portfolio"),
     **_nouns("shares", "share", "investor", "pledge", "legal-order"),

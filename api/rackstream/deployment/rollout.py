@@ -30,9 +30,8 @@ from rackstream.deployment.system import (
     replacement_notice_calls,
 )
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import DeploymentError, DeploymentMissing
-from rackstream.features.platform.reader import holders_by_role
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.errors import DeploymentError
+from rackstream.types import LOCAL_CHAIN_ID
 
 _NO_AUTHORIZATIONS: Final = (
     "Note: the stablecoin {} does not support EIP-3009 with signatures as bytes, which USDC has"
@@ -66,34 +65,6 @@ def holders_of(
         arbiter=holder("arbiter"),
         kyc_providers=kyc_providers or (str(deployer.address),),
     )
-
-
-_ROLE_OPTIONS: Final = {
-    "admin": roles.ADMIN_ROLE,
-    "registrar": roles.REGISTRAR_ROLE,
-    "guardian": roles.GUARDIAN_ROLE,
-    "compliance": roles.COMPLIANCE_ROLE,
-    "oracle_admin": roles.ORACLE_ADMIN_ROLE,
-    "arbiter": roles.ARBITER_ROLE,
-    "kyc_provider": roles.KYC_PROVIDER_ROLE,
-}
-"""Role by its option of `rackstream platform deploy`."""
-
-
-def granted_so_far(record: Record) -> dict[str, list[Address]]:
-    """The holders of the roles that `deploy` grants, by option.
-
-    Empty before the roles are configured, when the deployer is the admin only for the time being.
-    """
-    try:
-        record.system()
-    except DeploymentMissing:
-        return {}
-    if record.is_of_another_local_chain():
-        return {}
-    holders = record.read(holders_by_role)
-    known = {option: holders[role] for option, role in _ROLE_OPTIONS.items() if role in holders}
-    return known if known.keys() - {"admin"} else {}
 
 
 def is_temporary_chain() -> bool:

@@ -15,10 +15,11 @@ from rackstream.chain import deployments, roles
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.networks import MAIN_NETWORKS
+from rackstream.cli.granted_roles import granted_so_far
 from rackstream.deployment import artifacts, rollout, system
 from rackstream.deployment.financing_contracts import offering_of
 from rackstream.deployment.record import Record
-from rackstream.deployment.rollout import granted_so_far, roll_out
+from rackstream.deployment.rollout import roll_out
 from rackstream.deployment.system import RoleHolders
 from rackstream.dev.localnet import cluster_setup
 from rackstream.errors import DeploymentError

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from rackstream.cli import dev
 from rackstream.cli.deploy import deploy_options, deploy_with_ape
 from rackstream.cli.legacy.spelling import NetworkCommand, old, same, yes_option
 from rackstream.cli.status import status as status_verb
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 status = same("status", status_verb)
 mint_test_usd = same("mint_test_usd", commands.mint)
 
-export_abis = copy(commands.export_abis)
+export_abis = copy(dev.export_abis)
 export_abis.name, export_abis.params = "export_abis", list(export_abis.params)
 
 

@@ -143,4 +143,7 @@ def _command(
     if needs.signer is not None:
         help_text = f"Signs: {needs.signer}. Default on a local chain: TEST::0."
         shared.insert(0, click.Option(["--account"], metavar="ALIAS", help=help_text))
-    return NetworkCommand(name, params=[*parameters, *shared], callback=callback, help=text)
+    command: click.Command = NetworkCommand(  # type: ignore[no-untyped-call]
+        name, params=[*parameters, *shared], callback=callback, help=text
+    )
+    return command

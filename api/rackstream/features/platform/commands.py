@@ -61,30 +61,3 @@ async def mint(run: Run, wallet: Address, usd6: int) -> None:
 
     await run.send(await plans.mint(run.platform, run.address, wallet, usd6))
     run.say(f"{price(usd6)} minted to {wallet}", amountUsd6=usd6)
-
-
-@dev.command("export-abis")
-@click.option("--check", is_flag=True, help="Only check; exit status 1 if the file is out of date.")
-@click.option("--release", metavar="NAME", help="Start a new release with this name, as 1.2.0.")
-def export_abis(check: bool, release: str | None) -> None:
-    """Compile the contracts and write them to the file of the release in development.
-
-    Services and installed packages read these files instead of compiling. The files of finished
-    releases never change.
-    """
-    from rackstream.chain import contract_releases
-    from rackstream.deployment import contract_build
-    from rackstream.deployment.artifacts import is_fresh, recompiled
-
-    newest = contract_releases.path_of(contract_releases.newest_name())
-    if release is None and is_fresh():
-        click.echo(f"{newest} is up to date")
-    elif check:
-        raise click.ClickException(
-            f"{newest} differs from the compiled contracts: `rackstream dev export-abis` updates it"
-        )
-    else:
-        click.echo(f"wrote {contract_releases.save(recompiled(), release)}")
-        click.echo(f"wrote {contract_build.save_sources(contract_releases.newest_name())}")
-    if not check:
-        contract_build.SOURCES_DIGEST.write_text(f"{contract_build.sources_digest()}\n")

@@ -17,6 +17,7 @@ from ape.api import AccountAPI
 from ape.cli import AccountAliasPromptChoice
 from ape.exceptions import ApeException, ContractLogicError
 from ape.logging import LogLevel, logger
+from ape_accounts.accounts import KeyfileAccount
 
 from rackstream.chain.deployments import DIRECTORY
 from rackstream.chain.signer import Signer
@@ -48,8 +49,8 @@ def load_account(alias: str) -> AccountAPI:
         account = None
     if account is None:
         raise UnknownAccount(alias)
-    if passphrase_variable(alias) in os.environ and hasattr(account, "keyfile"):
-        account.set_autosign(True)
+    if passphrase_variable(alias) in os.environ:
+        unlock(account)
     return account
 
 
@@ -68,7 +69,7 @@ def signing_account(alias: str | None) -> AccountAPI:
 
 def unlock(account: AccountAPI) -> None:
     """Ask for a keystore's passphrase once, instead of asking before each transaction."""
-    if hasattr(account, "keyfile") and account.locked:  # type: ignore[attr-defined]
+    if isinstance(account, KeyfileAccount) and account.locked:
         account.set_autosign(True)
 
 
@@ -85,7 +86,7 @@ def ape_connection(deployments: Path | str | None, account: str | AccountAPI | N
         connected_chain_id(),
         str(deployments or DIRECTORY),
         signer_of(account) if isinstance(account, AccountAPI) else account,
-        Connection.options_for(url, deployments and str(deployments)),
+        Connection.options_for(url, None if deployments is None else str(deployments)),
         find_signer,
         current,
     )

@@ -80,8 +80,8 @@ class LeaseStatements:
         contract = self._reader.contract
         if contract is None:
             raise NotFound(
-                "this reporter's deployment record has no Leases. `rackstream platform deploy` adds the"
-                " contract; then restart the reporter with the new record",
+                "this reporter's deployment record has no Leases. `rackstream platform deploy`"
+                " adds the contract; then restart the reporter with the new record",
                 value=lease_id,
             )
         book, now = await self._book()

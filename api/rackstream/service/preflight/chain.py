@@ -79,7 +79,8 @@ async def contracts(client: ChainClient, deployment: Deployment) -> AsyncIterato
     if deployment.pending is not None:
         yield noted(
             "contracts",
-            "a deployment is in progress or was interrupted; `rackstream platform deploy` continues it",
+            "a deployment is in progress or was interrupted; `rackstream platform deploy`"
+            " continues it",
         )
 
 
