@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Sequence
 
@@ -10,6 +11,9 @@ from rackstream.cli.root import rackstream
 
 def main(arguments: Sequence[str] | None = None) -> int | str | None:
     """Run the named command; its exit status."""
+    if arguments is None:
+        # With the default threshold, collections take a fifth of a short command's time.
+        gc.set_threshold(20_000)
     words = list(sys.argv[1:] if arguments is None else arguments)
     try:
         rackstream.main(["--help"] if words == ["help"] else words, "rackstream")
