@@ -50,7 +50,9 @@ class RoleHolders:
     def __post_init__(self) -> None:
         for field in ("admin", "registrar", "guardian", "compliance", "oracle_admin", "arbiter"):
             object.__setattr__(self, field, _checked_address(field, getattr(self, field)))
-        providers = tuple(_checked_address("kyc_providers", one) for one in self.kyc_providers)
+        providers = tuple(
+            _checked_address("kyc_providers", provider) for provider in self.kyc_providers
+        )
         object.__setattr__(self, "kyc_providers", providers)
 
     @classmethod
@@ -122,7 +124,11 @@ class System:
     def by_name(self) -> dict[str, ContractInstance]:
         """The contracts that are deployed."""
         named = {name: getattr(self, field) for field, name in _FIELDS.items()}
-        return {name: one for name, one in named.items() if not isinstance(one, NotDeployed)}
+        return {
+            name: contract
+            for name, contract in named.items()
+            if not isinstance(contract, NotDeployed)
+        }
 
     def share_at(self, address: str) -> ContractInstance:
         """A cluster's share at its registered address."""

@@ -53,7 +53,7 @@ from rackstream.web.errors import crashed_page, failed_page, refused_page
 from rackstream.web.investments import InvestmentCache
 from rackstream.web.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader
-from rackstream.web.statements import StatementDesk
+from rackstream.web.statements import StatementService
 
 ROUTES: Final = (
     clusters_routes,
@@ -117,7 +117,7 @@ def create_app(
         readers=[
             reader,
             EventStreams(reader, stopping, limit=max_streams, poll_seconds=cache_seconds),
-            StatementDesk(client, deployment),
+            StatementService(client, deployment),
             DueCallReader(client, deployment),
             ReceiptReader(client, deployment),
             offerings,

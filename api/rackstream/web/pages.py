@@ -52,7 +52,7 @@ from rackstream.web.investments import (
 from rackstream.web.machine_hours import HOURS, ZOOMS
 from rackstream.web.node_states import NodeState, NodeStateReader
 from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tasks
-from rackstream.web.statements import MEDIA_TYPES, StatementDesk
+from rackstream.web.statements import MEDIA_TYPES, StatementService
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -162,7 +162,9 @@ async def get_statement(
         raise HTTPException(HTTPStatus.NOT_FOUND)
     owner = parse_address(address, "address")
     try:
-        content = await site.get(StatementDesk).file(owner, _parse_year(year, zone.strip()), kind)
+        content = await site.get(StatementService).file(
+            owner, _parse_year(year, zone.strip()), kind
+        )
     except (InvalidInput, NotFound, Busy) as error:
         return _statement_form(site, owner, year, zone, error)
     name = f"statement-{year}-{owner[:10]}.{kind}"

@@ -28,7 +28,7 @@ AT_A_TIME: Final = 2
 MAX_WAITING: Final = 8
 
 
-class StatementDesk:
+class StatementService:
     """Makes statements of one deployment's holders."""
 
     def __init__(self, client: ChainClient, deployment: Deployment) -> None:

@@ -43,7 +43,7 @@ async def read(reading: Any) -> FollowedState:
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(event_streams, "_LEAST_POLL_SECONDS", 0.001)
+    monkeypatch.setattr(event_streams, "_MIN_POLL_SECONDS", 0.001)
 
 
 def _streams(chain: Chain, stopping: asyncio.Event, limit: int = 1) -> EventStreams:

@@ -90,11 +90,6 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
     return folder
 
 
-def is_copy(folder: Path) -> bool:
-    """Whether the folder has the copy of a published record, to which nothing may be added."""
-    return folder.is_relative_to(_root())
-
-
 def _root() -> Path:
     return user_data_path("rackstream") / "records"
 

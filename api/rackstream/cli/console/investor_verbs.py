@@ -70,7 +70,9 @@ class InvestorConsole:
             "inference": self._verb(self.inference),
             "trace": self._verb(self.trace),
             **{
-                name: self._verb(verb) for one in self._groups for name, verb in one.verbs().items()
+                name: self._verb(verb)
+                for group in self._groups
+                for name, verb in group.verbs().items()
             },
             "help": self._verb(self.help),
         }
@@ -149,7 +151,7 @@ class InvestorConsole:
             ("quality(1)", self.quality),
             ("inference(1)", self.inference),
             ("trace('…', 'http://…')", self.trace),
-            *(usage for one in self._groups for usage in one.usages()),
+            *(usage for group in self._groups for usage in group.usages()),
             ("help()", self.help),
         ):
             table.add_row(usage, (function.__doc__ or "").partition("\n")[0])

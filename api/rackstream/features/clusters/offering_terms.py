@@ -120,12 +120,13 @@ class SaleTerms:
 
     def describe(self) -> Iterator[str]:
         """The terms in plain lines."""
-        most, least = self.hard_cap * self.price_usd6, self.soft_cap * self.price_usd6
+        max_usd6, min_usd6 = self.hard_cap * self.price_usd6, self.soft_cap * self.price_usd6
         yield (
-            f"up to {self.hard_cap:,} shares at {price(self.price_usd6)}, together {price(most)}"
+            f"up to {self.hard_cap:,} shares at {price(self.price_usd6)},"
+            f" together {price(max_usd6)}"
         )
         yield (
-            f"if fewer than {self.soft_cap:,} are sold ({price(least)}), everybody gets"
+            f"if fewer than {self.soft_cap:,} are sold ({price(min_usd6)}), everybody gets"
             " their money back"
         )
         yield f"subscriptions until {utc(self.closes_at)}"
@@ -242,11 +243,11 @@ class OfferingPlan:
         yield from PriorClaims(
             charter.max_tariff, charter.max_contracted_rate, self.loans
         ).describe()
-        least = self.sale.soft_cap * self.sale.price_usd6
-        least += sum(loan.principal_usd6 for loan in self.loans)
-        if least < self.hardware_usd6:
+        min_usd6 = self.sale.soft_cap * self.sale.price_usd6
+        min_usd6 += sum(loan.principal_usd6 for loan in self.loans)
+        if min_usd6 < self.hardware_usd6:
             yield (
-                f"warning: softCap and all loans bring {price(least)}, but the hardware"
+                f"warning: softCap and all loans bring {price(min_usd6)}, but the hardware"
                 f" costs {price(self.hardware_usd6)}"
             )
 
@@ -272,12 +273,13 @@ def parse(
 
 def _require_sellable(sale: SaleTerms, charter: CharterTerms) -> None:
     """Raise Incoherent if the limits on holders leave too few shares to sell."""
-    most = sale.hard_cap * SHARE
-    if charter.min_holding > most:
+    max_units = sale.hard_cap * SHARE
+    if charter.min_holding > max_units:
         raise Incoherent(
-            f"minShares is {shares(charter.min_holding)}, must be at most hardCap, {shares(most)}",
+            f"minShares is {shares(charter.min_holding)}, must be at most hardCap,"
+            f" {shares(max_units)}",
             value=charter.min_holding,
-            limit=most,
+            limit=max_units,
         )
     held = charter.max_holding * charter.max_holders
     if held and held < sale.soft_cap * SHARE:
@@ -357,7 +359,7 @@ def _charter(given: Mapping[str, Any], spec: Mapping[str, bytes | int]) -> Chart
         maximum,
         parse_uint(given.get("maxHolders", 0), "maxHolders", UINT32_MAX),
         tuple(locks),
-        tuple(parse_uint(one, "excludedCountries", _MAX_COUNTRY) for one in countries),
+        tuple(parse_uint(country, "excludedCountries", _MAX_COUNTRY) for country in countries),
     )
 
 

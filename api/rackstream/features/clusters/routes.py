@@ -42,8 +42,8 @@ async def clusters_page(request: Request, after: str = "0") -> Response:
     if first and first >= reading.cluster_count:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     clusters = [
-        ClusterPage(one, reading.block.time)
-        for one in await reading.clusters(first, CLUSTERS_A_PAGE)
+        ClusterPage(cluster, reading.block.time)
+        for cluster in await reading.clusters(first, CLUSTERS_A_PAGE)
     ]
     return site.page(
         "clusters.html",

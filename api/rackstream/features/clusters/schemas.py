@@ -86,7 +86,8 @@ def clusters_answer(
         total=count,
         next=last if last < count else None,
         clusters=[
-            ListedCluster.model_validate(_listed(ClusterPage(one, block.time))) for one in found
+            ListedCluster.model_validate(_listed(ClusterPage(cluster, block.time)))
+            for cluster in found
         ],
     )
 

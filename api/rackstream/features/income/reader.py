@@ -85,9 +85,11 @@ def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
 
 def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
     """The sum of amounts that start at the same second."""
-    seconds = sorted({rate.since for one in amounts for rate in one.rates})
-    rates = (Rate(at, sum((one.rate_at(at) for one in amounts), Fraction())) for at in seconds)
-    return GrowingAmount(sum(one.usd6 for one in amounts), tuple(rates))
+    seconds = sorted({rate.since for amount in amounts for rate in amount.rates})
+    rates = (
+        Rate(at, sum((amount.rate_at(at) for amount in amounts), Fraction())) for at in seconds
+    )
+    return GrowingAmount(sum(amount.usd6 for amount in amounts), tuple(rates))
 
 
 def claimable(share: ShareReading, account: AccountState, now: int) -> GrowingAmount:
@@ -147,11 +149,11 @@ def portfolio_page(owner: Address, holdings: Iterable[HoldingReading], now: int)
         owner,
         tuple(
             HoldingRow(
-                ClusterPage(one.cluster, now),
-                one.share,
-                one.account,
-                claimable(one.share, one.account, now),
+                ClusterPage(holding.cluster, now),
+                holding.share,
+                holding.account,
+                claimable(holding.share, holding.account, now),
             )
-            for one in holdings
+            for holding in holdings
         ),
     )

@@ -154,7 +154,7 @@ async def get_portfolio_events(
         holdings = await reading.holdings(owner)
         page = portfolio_page(owner, holdings, reading.block.time)
         answered = portfolio_answer(reading.block, page)
-        return FollowedState(answered, [news_of_holding(one) for one in holdings])
+        return FollowedState(answered, [news_of_holding(holding) for holding in holdings])
 
     return await site_of(request).get(EventStreams).follow(read, last_event_id)
 

@@ -182,11 +182,11 @@ def waterfall_answer(
         ),
         tranches=[
             TrancheLevel(
-                tranche=one.address,
-                assigned_usd6=str(one.assigned_usd6),
-                paid_usd6=str(one.paid_usd6),
+                tranche=tranche.address,
+                assigned_usd6=str(tranche.assigned_usd6),
+                paid_usd6=str(tranche.paid_usd6),
             )
-            for one in tranches
+            for tranche in tranches
         ],
         reserve=ReserveLevel(
             assigned_usd6=str(income.reserve_assigned),
@@ -226,16 +226,16 @@ def payments_answer(
         payments=[
             PaidIncome.model_validate(
                 {
-                    "cluster_id": one.cluster_id,
-                    "kind": one.kind,
-                    "amount_usd6": str(one.amount_usd6),
-                    "account": one.account,
-                    "paid_to": one.paid_to,
-                    "paid_at": one.time,
-                    "transaction": to_hex(one.tx_hash),
+                    "cluster_id": payment.cluster_id,
+                    "kind": payment.kind,
+                    "amount_usd6": str(payment.amount_usd6),
+                    "account": payment.account,
+                    "paid_to": payment.paid_to,
+                    "paid_at": payment.time,
+                    "transaction": to_hex(payment.tx_hash),
                 }
             )
-            for one in shown
+            for payment in shown
         ],
     )
 
@@ -246,12 +246,12 @@ def income_answer(block: BlockHeader, owner: Address, days: Iterable[AccountDay]
         owner=owner,
         days=[
             IncomeDay(
-                day=one.day,
-                cluster_id=one.cluster_id,
-                shares_usd6=str(one.shares_usd6),
-                assigned_usd6=str(one.assigned_usd6),
+                day=day.day,
+                cluster_id=day.cluster_id,
+                shares_usd6=str(day.shares_usd6),
+                assigned_usd6=str(day.assigned_usd6),
             )
-            for one in days
+            for day in days
         ],
     )
 

@@ -75,7 +75,7 @@ async def plan_offer(
     offered = f"{counted(gpus, 'GPU')} of cluster {cluster_id}"
     terms = [offered, *terms_lines(offer)]
     spec, _ = await platform.registry.spec_at(cluster_id, max(first, epoch_at(now) + 1))
-    promised = book.most_promised_gpus(offer.cluster_id, first, offer.until_epoch, now)
+    promised = book.max_promised_gpus(offer.cluster_id, first, offer.until_epoch, now)
     if promised + gpus > spec.gpu_count:
         terms.append(
             f"Warning: up to {promised:,} of the cluster's {spec.gpu_count:,} GPUs are already"

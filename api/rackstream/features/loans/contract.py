@@ -106,7 +106,3 @@ class Facility(Contract):
     def encode_claim(self, lender: Address) -> bytes:
         """Calldata of `claim`."""
         return self.encode("claim", lender)
-
-    def encode_book(self) -> bytes:
-        """Calldata of `book`."""
-        return self.encode("book")

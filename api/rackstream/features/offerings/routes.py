@@ -59,15 +59,21 @@ async def offerings_page(request: Request, before: str = "") -> Response:
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     last = parse_id(before) if before else reading.cluster_count + 1
-    offered = [one for one in await site.get(OfferingCache).offered(reading) if one < last]
+    offered = [
+        cluster_id
+        for cluster_id in await site.get(OfferingCache).offered(reading)
+        if cluster_id < last
+    ]
     shown = offered[: -OFFERINGS_A_PAGE - 1 : -1]
     found = await site.get(OfferingCache).offerings(reading, shown)
     return site.page(
         "offerings.html",
         reading=reading,
         offerings=[
-            OfferingPage(one, await cluster_page(reading, one.cluster_id), reading.block.time)
-            for one in found
+            OfferingPage(
+                offering, await cluster_page(reading, offering.cluster_id), reading.block.time
+            )
+            for offering in found
         ],
         before=shown[-1] if len(offered) > len(shown) else None,
     )
@@ -149,9 +155,9 @@ async def get_offerings(
         await site_of(request).get(ChainReader).latest(),
     )
     offered = await cache.offered(reading)
-    following = [one for one in offered if one > after]
+    following = [cluster_id for cluster_id in offered if cluster_id > after]
     found = await cache.offerings(reading, following[:limit])
-    shown = [await _page(reading, one) for one in found]
+    shown = [await _page(reading, cluster_id) for cluster_id in found]
     last = following[limit - 1] if len(following) > limit else None
     return answer(request, offerings_answer(reading.block, len(offered), last, shown))
 

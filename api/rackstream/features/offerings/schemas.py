@@ -68,7 +68,7 @@ def offerings_answer(
         block=answer_block(block),
         total=total,
         next=following,
-        offerings=[ListedOffering.model_validate(_listed(one)) for one in found],
+        offerings=[ListedOffering.model_validate(_listed(offering)) for offering in found],
     )
 
 

@@ -37,13 +37,13 @@ class LoanOffer(NamedTuple):
         """The first price of an auction."""
         return self.limit_usd6_per_share * START_MULTIPLE
 
-    def limit_down(self, shares: int, least_holding: int) -> int:
+    def limit_down(self, shares: int, min_holding: int) -> int:
         """The most that can be borrowed on this collateral."""
-        return max(shares - least_holding, 0) * self.limit_usd6_per_share // UNIT
+        return max(shares - min_holding, 0) * self.limit_usd6_per_share // UNIT
 
-    def collateral_up(self, amount_usd6: int, least_holding: int) -> int:
+    def collateral_up(self, amount_usd6: int, min_holding: int) -> int:
         """The fewest shares on which this amount can be borrowed."""
-        return -(-amount_usd6 * UNIT // self.limit_usd6_per_share) + least_holding
+        return -(-amount_usd6 * UNIT // self.limit_usd6_per_share) + min_holding
 
 
 class ShareLoanId(NamedTuple):

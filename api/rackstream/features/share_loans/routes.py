@@ -77,7 +77,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
     reading = await site.get(ChainReader).since(since_block(request))
     cache, block = site.get(ShareLoanCache), reading.block
     known = reading.known(parse_id(cluster_id))
-    loans = [one for one in await cache.loans_in(block, known) if one.is_open]
+    loans = [loan for loan in await cache.loans_in(block, known) if loan.is_open]
     return site.page(
         "cluster_share_loans.html",
         reading=reading,
@@ -130,7 +130,9 @@ async def account_page(request: Request, address: str) -> Response:
         borrowed_count=len(loans.borrowed),
         lent=await cache.positions(block, loans.lent[:ROWS]),
         lent_count=len(loans.lent),
-        offers=[one for one in await cache.offers(block) if one.offer.terms.maker == owner],
+        offers=[
+            funded for funded in await cache.offers(block) if funded.offer.terms.maker == owner
+        ],
         owed_usd6=(await cache.book(block)).owed_usd6.get(owner, 0),
     )
 
@@ -274,7 +276,7 @@ async def get_share_loan_offers(
         block=answer_block(reading.block),
         total=len(offers),
         next=_next(after + limit, len(offers)),
-        offers=[listed_offer(one) for one in offers[after : after + limit]],
+        offers=[listed_offer(offer) for offer in offers[after : after + limit]],
     )
     return answer(request, found)
 
@@ -302,7 +304,7 @@ async def get_share_loans(
         block=answer_block(reading.block),
         total=len(loans),
         next=_next(after + limit, len(loans)),
-        share_loans=[listed_loan(one) for one in positions],
+        share_loans=[listed_loan(position) for position in positions],
     )
     return answer(request, found)
 
@@ -370,10 +372,10 @@ async def get_account_share_loans(
         next=_next(after + limit, len(loans)),
         share_loans=[
             AccountShareLoan(
-                **dict(listed_loan(one)),
+                **dict(listed_loan(position)),
                 role="borrower" if place < len(own.borrowed) else "lender",
             )
-            for place, one in enumerate(positions, after)
+            for place, position in enumerate(positions, after)
         ],
     )
     return answer(request, found)

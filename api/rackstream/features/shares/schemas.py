@@ -37,5 +37,7 @@ def holders_answer(block: Block, cluster_id: ClusterId, page: HolderPage) -> Hol
         cluster_id=cluster_id,
         total=page.count,
         next=None if page.next is None else str(page.next),
-        holders=[ShareUnits(account=one.account, units=str(one.balance)) for one in page.holders],
+        holders=[
+            ShareUnits(account=holder.account, units=str(holder.balance)) for holder in page.holders
+        ],
     )

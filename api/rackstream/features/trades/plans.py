@@ -103,11 +103,11 @@ class TradePlanner:
         action = self._step(self.market.encode_post(offer), words.describe_offer(offer))
         await self._simulate(action, maker)
         same = (
-            f"You have already posted this as offer {short_id(one.id)}."
-            for one in posted
-            if not one.is_cancelled
-            and now < one.terms.expires_at
-            and replace(one.terms, expires_at=offer.expires_at, salt=offer.salt) == offer
+            f"You have already posted this as offer {short_id(posted_offer.id)}."
+            for posted_offer in posted
+            if not posted_offer.is_cancelled
+            and now < posted_offer.terms.expires_at
+            and replace(posted_offer.terms, expires_at=offer.expires_at, salt=offer.salt) == offer
         )
         approval = await self._approval(maker, offer, offer.shares, share, now)
         return Plan.of(approval, action, done_before=next(same, None))
@@ -166,14 +166,15 @@ class TradePlanner:
         """An account has one allowance for all its trades. It must also cover the open offers."""
         is_seller = offer.is_sale == (account == offer.maker)
         own = [
-            one
-            for one in await self._posted()
-            if one.is_open(now) and (one.terms.maker, one.terms.is_sale) == (account, is_seller)
+            other
+            for other in await self._posted()
+            if other.is_open(now)
+            and (other.terms.maker, other.terms.is_sale) == (account, is_seller)
         ]
         if is_seller:
-            offered = sum(one.left for one in own if one.terms.cluster_id == offer.cluster_id)
+            offered = sum(other.left for other in own if other.terms.cluster_id == offer.cluster_id)
         else:
-            offered = sum(one.terms.quote_usd6(one.left) for one in own)
+            offered = sum(other.terms.quote_usd6(other.left) for other in own)
         total = offered + (units if is_seller else offer.quote_usd6(units))
         token = share if is_seller else self._coin
         if await token.read("allowance", account, self.market.address) >= total:
@@ -187,9 +188,9 @@ class TradePlanner:
         parties = offer.terms.seller_and_buyer(taker)
         newest = (await self._client.block()).number
         taken = sum(
-            one.shares
-            for one in await self._offers.trades(offer.terms.cluster_id, newest)
-            if one.offer_id == offer.id and (one.seller, one.buyer) == parties
+            trade.shares
+            for trade in await self._offers.trades(offer.terms.cluster_id, newest)
+            if trade.offer_id == offer.id and (trade.seller, trade.buyer) == parties
         )
         return f"You have already traded {share_count(taken)} of this offer." if taken else None
 
@@ -331,7 +332,7 @@ def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> 
     digits = _OFFER_ID.fullmatch(text.strip().lower())
     if digits is None:
         raise refusal(f"An offer’s id has {ID_DIGITS} to 64 hex digits.", value=text)
-    found = [one for one in offers if one.id.hex().startswith(digits[1])]
+    found = [offer for offer in offers if offer.id.hex().startswith(digits[1])]
     if len(found) != 1:
         raise refusal(f"{len(found) or 'No'} offers have the id {digits[0]}.", value=text)
     return found[0]
@@ -340,14 +341,14 @@ def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> 
 def require_ranges(
     refusal: type[Conflict], *fields: tuple[str, int, int, int, Callable[[int], str]]
 ) -> None:
-    """Each field is its name, value, least and most, and their format. Raises `refusal`."""
-    for name, value, least, most, in_words in fields:
-        if not least <= value <= most:
+    """Each field is its name, value, minimum and maximum, and their format. Raises `refusal`."""
+    for name, value, minimum, maximum, in_words in fields:
+        if not minimum <= value <= maximum:
             raise refusal(
-                f"The {name} is {in_words(value)}. It must be {in_words(least)} to"
-                f" {in_words(most)}.",
+                f"The {name} is {in_words(value)}. It must be {in_words(minimum)} to"
+                f" {in_words(maximum)}.",
                 value=value,
-                limit=[least, most],
+                limit=[minimum, maximum],
             )
 
 
@@ -355,10 +356,10 @@ async def holding_bounds(
     rules: IdentityRegistry, share: Address, seller: Address, buyer: Address
 ) -> set[int]:
     """The quantities at which a sale starts or ceases to meet the holding limits."""
-    least, most, *_ = await rules.read("limitsOf", share)
+    min_holding, max_holding, *_ = await rules.read("limitsOf", share)
     sellers = await rules.read("investorHolding", share, seller)
     buyers = await rules.read("investorHolding", share, buyer)
-    return {least - buyers, most - buyers, sellers - least, sellers}
+    return {min_holding - buyers, max_holding - buyers, sellers - min_holding, sellers}
 
 
 async def nearest_passing(
@@ -368,6 +369,6 @@ async def nearest_passing(
 
     Each rule allows one or two ranges, so these quantities are among the `bounds` of the ranges.
     """
-    passing = [one for one in sorted(bounds) if one > 0 and not await obstacle(one)]
-    smaller = [one for one in passing if one < units]
+    passing = [bound for bound in sorted(bounds) if bound > 0 and not await obstacle(bound)]
+    smaller = [bound for bound in passing if bound < units]
     return smaller[-1:] + passing[len(smaller) :][:1]

@@ -104,16 +104,18 @@ class ShareOfferReader:
         """The offers that are open at the second `now`, by cluster: sales, then purchases. The best
         price comes first, and offers that are not covered come last.
         """
-        offers = [one for one in await self.posted(block) if one.is_open(now)]
+        offers = [offer for offer in await self.posted(block) if offer.is_open(now)]
         # A maker's many offers cost no more requests than one.
-        sides = {_side(one.terms): one.terms for one in offers}
+        sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(
             lambda terms: self.makers_funds(terms, block), sides.values(), _PARALLEL
         )
         funds = dict(zip(sides, found, strict=True))
         book = [
-            CoveredOffer(one.id, one.terms, one.left, covered_shares(one, funds[_side(one.terms)]))
-            for one in offers
+            CoveredOffer(
+                offer.id, offer.terms, offer.left, covered_shares(offer, funds[_side(offer.terms)])
+            )
+            for offer in offers
         ]
         return sorted(book, key=_rank)
 
@@ -149,31 +151,32 @@ class ShareOfferReader:
         if events is None:
             return []
         traded = [
-            one
-            for one in await events.until(block)
-            if one.name == "Traded" and one.fields["clusterId"] == cluster_id
+            event
+            for event in await events.until(block)
+            if event.name == "Traded" and event.fields["clusterId"] == cluster_id
         ]
         numbered = list(enumerate(traded if before is None else traded[: before - 1], 1))
         return [
-            _trade(number, one, await events.time_of(one)) for number, one in numbered[::-1][:limit]
+            _trade(number, event, await events.time_of(event))
+            for number, event in numbered[::-1][:limit]
         ]
 
 
 def covered_shares(offer: PostedShareOffer, funds: int) -> int:
     """What can be taken, given `makers_funds`; 0 if that is less than the smallest trade."""
     terms = offer.terms
-    most = min(offer.left, funds if terms.is_sale else terms.shares_for(funds))
-    return most if funds and most >= min(terms.min_shares, offer.left) else 0
+    max_units = min(offer.left, funds if terms.is_sale else terms.shares_for(funds))
+    return max_units if funds and max_units >= min(terms.min_shares, offer.left) else 0
 
 
 def of_cluster(book: Iterable[CoveredOffer], cluster_id: int) -> list[CoveredOffer]:
-    return [one for one in book if one.terms.cluster_id == cluster_id]
+    return [offer for offer in book if offer.terms.cluster_id == cluster_id]
 
 
 def best_price(book: Sequence[CoveredOffer], *, is_sale: bool) -> int | None:
     """In one cluster's book, the best price that is covered and open to anyone."""
-    public = (one.terms for one in book if one.covered and one.terms.reserved_for is None)
-    return next((one.price_usd6 for one in public if one.is_sale == is_sale), None)
+    public = (offer.terms for offer in book if offer.covered and offer.terms.reserved_for is None)
+    return next((terms.price_usd6 for terms in public if terms.is_sale == is_sale), None)
 
 
 def _side(terms: ShareOffer) -> tuple[Address, ClusterId, bool]:

@@ -104,7 +104,7 @@ async def get_offers(
         block=answer_block(reading.block),
         total=len(book),
         next=after + limit if after + limit < len(book) else None,
-        offers=[listed_offer(one) for one in book[after : after + limit]],
+        offers=[listed_offer(offer) for offer in book[after : after + limit]],
     )
     return answer(request, found)
 
@@ -125,7 +125,7 @@ async def get_trades(
     found = TradesAnswer(
         block=answer_block(reading.block),
         next=trades[-1].number if trades and trades[-1].number > 1 else None,
-        trades=[listed_trade(one) for one in trades],
+        trades=[listed_trade(trade) for trade in trades],
     )
     return answer(request, found)
 

@@ -35,11 +35,6 @@ def money(usd6: int) -> str:
     return f"{dollars(usd6)}\n[dim]{units(usd6)}[/dim]"
 
 
-def money_in_line(usd6: int) -> str:
-    """An amount in dollars and units, in one line."""
-    return f"{dollars(usd6, decimals=2 if usd6 % 10_000 == 0 else 6)} ({units(usd6)} units)"
-
-
 def gpu_hours(gpu_seconds: int) -> str:
     """GPU-seconds as GPU-hours, rounded down."""
     hundredths = gpu_seconds // 36

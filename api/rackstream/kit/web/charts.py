@@ -31,12 +31,12 @@ def split_bar(parts: Mapping[str, int], text: str) -> str:
     )
 
 
-def progress(now: int, least: int, most: int, names: tuple[str, str], text: str) -> str:
-    """An amount on the way to a least and a most, which `names` gives in words."""
-    at, (first, last) = _percent(least, most), map(escape, names)
-    # Near the ends, the least's name would leave the chart or meet that of the most.
-    side = "first" if 4 * least < most else "last"
-    is_apart = 3 * least < 2 * most
+def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text: str) -> str:
+    """An amount on the way to a minimum and a maximum, which `names` gives in words."""
+    at, (first, last) = _percent(minimum, maximum), map(escape, names)
+    # Near the ends, the minimum's name would leave the chart or meet the maximum's.
+    side = "first" if 4 * minimum < maximum else "last"
+    is_apart = 3 * minimum < 2 * maximum
     label = (
         f'<text class="{side}" x="{at}" y="33">{first}</text>'
         if is_apart
@@ -46,7 +46,7 @@ def progress(now: int, least: int, most: int, names: tuple[str, str], text: str)
         14,
         text,
         '<rect class="track" width="100%" height="14" rx="2"/>'
-        f'<rect class="{"enough" if now >= least else "short"}" width="{_percent(now, most)}"'
+        f'<rect class="{"enough" if now >= minimum else "short"}" width="{_percent(now, maximum)}"'
         ' height="14" rx="2"/>'
         f'<line class="least" x1="{at}" x2="{at}" y1="-4" y2="18"/>{label}'
         f'<text class="last" x="100%" y="33">{last}</text>',
@@ -96,16 +96,16 @@ def steps(
     `lines` are the values of the grid, which `words` labels; by default round ones from zero on.
     """
     lines = lines or _round_values(max(value or 0 for value in values))
-    look, paths = "" if is_past else " later", ""
+    modifier, paths = "" if is_past else " later", ""
     known = [(slot, value) for slot, value in enumerate(values) if value is not None]
     # Between two gaps, slot and number grow together.
-    for _, run in groupby(enumerate(known), lambda one: one[1][0] - one[0]):
+    for _, run in groupby(enumerate(known), lambda point: point[1][0] - point[0]):
         points = [(slot, _level(value, lines, height)) for _, (slot, value) in run]
         first, start = points[0]
         line = "".join(f"V{level:.2f}H{slot + 1}" for slot, level in points)
         paths += (
-            f'<path class="area{look}" d="M{first} {height}{line}V{height}Z"/>'
-            f'<path class="line{look}" d="M{first} {start:.2f}{line}"/>'
+            f'<path class="area{modifier}" d="M{first} {height}{line}V{height}Z"/>'
+            f'<path class="line{modifier}" d="M{first} {start:.2f}{line}"/>'
         )
     axis = "".join(
         f'<text class="label{" first" if slot == 0 else " last" if slot == len(values) else ""}"'
@@ -119,7 +119,7 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
     """A bar for each slot, of 10⁻⁶ dollars by their names, the first one at the top. The last slot
     is not over yet. Amounts below zero are only in the table beside the chart.
     """
-    lines = _round_values(max(sum(max(part, 0) for part in one.values()) for one in columns))
+    lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
     height, whole, body = 150, lines[-1], ""
     whole_width = 100 * len(columns)
     width = _percent(76, whole_width)

@@ -28,7 +28,7 @@ HEARTBEAT_SECONDS: Final = 15.0
 
 MEDIA_TYPE: Final = "text/event-stream"
 
-_LEAST_POLL_SECONDS: Final = 0.1
+_MIN_POLL_SECONDS: Final = 0.1
 
 _READ_AT_A_TIME: Final = 2
 """Streams that read the contracts together, so that pages and other answers need not wait."""
@@ -71,7 +71,7 @@ class EventStreams(Generic[_Reading]):
     ) -> None:
         self._reader = reader
         self._limit = limit
-        self._poll_seconds = max(poll_seconds, _LEAST_POLL_SECONDS)
+        self._poll_seconds = max(poll_seconds, _MIN_POLL_SECONDS)
         self._open = 0
         self._turns = asyncio.Semaphore(_READ_AT_A_TIME)
         self._stopping = stopping

@@ -124,7 +124,7 @@ class ChainReader:
     ) -> None:
         self._client = client
         self._contracts = _Contracts(client, deployment)
-        self._deployed_at = max(one.block for one in deployment.contracts.values())
+        self._deployed_at = max(contract.block for contract in deployment.contracts.values())
         self._depth = depth
         self._held = held
         self._accounts = Turns(_ACCOUNTS_AT_A_TIME, _ACCOUNTS_WAITING)
@@ -261,9 +261,10 @@ class BlockReader:
 
         accounts = await map_concurrently(account, candidates, _PARALLEL_CALLS)
         found = [
-            (cluster_id, one)
-            for cluster_id, one in zip(candidates, accounts, strict=True)
-            if one is not None and (one.balance or one.claimed_usd6 or one.earned >= EARNED_SCALE)
+            (cluster_id, holder)
+            for cluster_id, holder in zip(candidates, accounts, strict=True)
+            if holder is not None
+            and (holder.balance or holder.claimed_usd6 or holder.earned >= EARNED_SCALE)
         ]
         return tuple(await map_concurrently(holding, found, _PARALLEL_CLUSTERS))
 

@@ -73,9 +73,9 @@ def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
         return (Rate(now, Fraction()),)
     # The ends are in stream time, which stands still while nobody holds shares. What is still to
     # stream shows how much of it is left: unstreamed = Σ rate × (end − now).
-    rate = sum(one for _, one in share.ends)
+    rate = sum(stream_rate for _, stream_rate in share.ends)
     unstreamed = share.stream.unstreamed * RATE_SCALE // EARNED_SCALE
-    stream_now = (sum(end * one for end, one in share.ends) - unstreamed) // rate
+    stream_now = (sum(end * stream_rate for end, stream_rate in share.ends) - unstreamed) // rate
     rates = [Rate(now, Fraction(rate, RATE_SCALE))]
     for end, ending in share.ends:
         rate -= ending
@@ -118,7 +118,9 @@ class IncomeSplit:
     def rounded(self) -> Mapping[str, int]:
         """The parts in whole cents, which add up to the total rounded down."""
         cents = apportion(self.total // _CENT, self.parts.values())
-        return {name: one * _CENT for name, one in zip(self.parts, cents, strict=True)}
+        return {
+            name: part_cents * _CENT for name, part_cents in zip(self.parts, cents, strict=True)
+        }
 
     @property
     def mills(self) -> Mapping[str, int]:

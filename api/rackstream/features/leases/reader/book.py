@@ -108,7 +108,7 @@ class LeaseBook:
         found = (posted for posted in self.offers.values() if posted.is_open(now))
         return sorted(found, key=lambda posted: posted.offer.price_usd6_per_gpu_hour)
 
-    def most_promised_gpus(
+    def max_promised_gpus(
         self, cluster_id: ClusterId, from_epoch: Epoch, until_epoch: Epoch, now: int
     ) -> int:
         """The most GPUs of a cluster that are leased or on offer in any of these hours."""

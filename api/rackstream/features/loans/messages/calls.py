@@ -192,13 +192,19 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
 
 
 def _schedule_limits(_: str, limits: Sequence[Any]) -> DescribedCall:
-    least, most, holders, locked_until, excludes = limits
+    min_holding, max_holding, holders, locked_until, excludes = limits
     days = sorted({day for day in locked_until if day})
     return DescribedCall(
         "Change who may hold the shares",
         (
-            ("Least an investor holds", f"{shares(least)} shares" if least else "no limit"),
-            ("Most an investor holds", f"{shares(most)} shares" if most else "no limit"),
+            (
+                "Least an investor holds",
+                f"{shares(min_holding)} shares" if min_holding else "no limit",
+            ),
+            (
+                "Most an investor holds",
+                f"{shares(max_holding)} shares" if max_holding else "no limit",
+            ),
             ("Most investors", f"{holders:,}" if holders else "no limit"),
             ("Locked until", ", ".join(utc(day * SECONDS_A_DAY) for day in days) or "not locked"),
             ("Countries", "some are excluded" if excludes else "all are admitted"),

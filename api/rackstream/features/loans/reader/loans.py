@@ -39,7 +39,7 @@ _MIN_SECONDS: Final = 86_400
 class LoanReading:
     """One loan at a block. `assigned_usd6` is what the waterfall has paid of it so far.
 
-    A deposit brings at least `least_deposit_usd6`. Until the Unix second `next_due_at`, lenders get
+    A deposit brings at least `min_deposit_usd6`. Until the Unix second `next_due_at`, lenders get
     `next_due_usd6` more if the loan keeps to its table; both are 0 if nothing falls due any more.
     """
 
@@ -52,7 +52,7 @@ class LoanReading:
     is_in_default: bool
     lendable_usd6: int
     limit: LendingLimit
-    least_deposit_usd6: int
+    min_deposit_usd6: int
     assigned_usd6: int
     next_due_at: int
     next_due_usd6: int

@@ -83,7 +83,9 @@ class OfferingReader:
             return []
         events = await self._events.until(block)
         return sorted(
-            ClusterId(one.fields["clusterId"]) for one in events if one.name == "SharesOffered"
+            ClusterId(event.fields["clusterId"])
+            for event in events
+            if event.name == "SharesOffered"
         )
 
     async def read(self, cluster_id: ClusterId, block: At) -> OfferingReading | None:

@@ -87,11 +87,13 @@ class PendingCallReader:
         newest = list(open_calls)[-MAX_PROPOSED:]
         agent, _ = await vehicle.lead_agent(block=block)
         found = await map_concurrently(
-            lambda one: self._read_call(vehicle, one, *open_calls[one], agent is not None, block),
-            [one for one in open_calls if one in accepted or one in newest],
+            lambda call_id: self._read_call(
+                vehicle, call_id, *open_calls[call_id], agent is not None, block
+            ),
+            [call_id for call_id in open_calls if call_id in accepted or call_id in newest],
             _PARALLEL_CALLS,
         )
-        return [one for one in found if one.consents]
+        return [call for call in found if call.consents]
 
     async def _read_call(
         self,
@@ -105,7 +107,11 @@ class PendingCallReader:
         said = await asyncio.gather(
             *(vehicle.consent_of(target, data, office, block=block) for office in Office)
         )
-        consents = {office: one for office, one in zip(Office, said, strict=True) if one.given_at}
+        consents = {
+            office: consent
+            for office, consent in zip(Office, said, strict=True)
+            if consent.given_at
+        }
         try:
             ready_at = await vehicle.ready_at(target, data, block=block)
         except ContractReverted as refusal:
@@ -113,7 +119,9 @@ class PendingCallReader:
                 raise
             ready_at = None
         needed = (Office.TRUSTEE, *((Office.LEAD_AGENT,) if has_agent else ()))
-        waits_for = [one for one in needed if one not in consents or not consents[one].agreed]
+        waits_for = [
+            office for office in needed if office not in consents or not consents[office].agreed
+        ]
         if ready_at is None and not waits_for:
             waits_for.append(Office.SPONSOR)
         return PendingCall(call_id, target, data, consents, tuple(waits_for), ready_at)

@@ -108,9 +108,11 @@ async def _outlook(
         f" At today’s rate the shares earn {dollars(income)} in 30 days, and the interest is"
         f" {dollars(interest)}."
     )
-    least, *_ = await context.identity.read("limitsOf", share.address)
-    if least:
-        text += f" An auction can sell up to {share_count(2 * least)} more than the debt needs."
+    min_holding, *_ = await context.identity.read("limitsOf", share.address)
+    if min_holding:
+        text += (
+            f" An auction can sell up to {share_count(2 * min_holding)} more than the debt needs."
+        )
     trade = value.last_trade
     if trade and trade.price_usd6 > terms.start_usd6_per_share:
         text += f" The auction’s start is below the last trade, at {price(trade.price_usd6)}."
@@ -126,19 +128,19 @@ async def _shares_to_add(
     units: int | None,
 ) -> int:
     terms, wallet = offer.terms, await context.contract.wallet_of(loan)
-    least, *_ = await context.identity.read("limitsOf", share.address)
+    min_holding, *_ = await context.identity.read("limitsOf", share.address)
     held = await share.read("availableBalanceOf", wallet)
     available = await share.read("availableBalanceOf", context.account)
-    needed = max(terms.collateral_up(amount_usd6, least) - held, 0)
+    needed = max(terms.collateral_up(amount_usd6, min_holding) - held, 0)
     given = min(needed, available) if units is None else units
     if given < needed:
-        most = terms.limit_down(held + given, least)
-        uncounted = f", of which the least holding of {shares(least)} does not count"
+        limit_usd6 = terms.limit_down(held + given, min_holding)
+        uncounted = f", of which the least holding of {shares(min_holding)} does not count"
         raise ShareLoanRefused(
             f"A loan of {price(amount_usd6)} needs {share_count(held + needed)}"
-            f"{uncounted if least else ''}. With {share_count(held + given)} you can borrow"
-            f" {price(most)}.",
-            limit=most,
+            f"{uncounted if min_holding else ''}. With {share_count(held + given)} you can borrow"
+            f" {price(limit_usd6)}.",
+            limit=limit_usd6,
         )
     if not await context.identity.can_receive(wallet, block=NEXT_BLOCK):
         raise ShareLoanRefused(words.not_attested(wallet))
@@ -157,11 +159,11 @@ async def plan_repayment(
         raise ShareLoanRefused(words.NO_DEBT, value=loan.borrower)
     if amount_usd6 is None or amount_usd6 >= debt:
         # The contract takes only what is owed. A day's interest lets the transaction wait.
-        due, most = debt, debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
+        due, max_usd6 = debt, debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
         text = f"You repay the whole loan: {price(debt)}, and the interest until it is confirmed."
     else:
         require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
-        due = most = amount_usd6
+        due = max_usd6 = amount_usd6
         text = f"You repay {price(due)} of the {price(debt)} that are owed."
     if context.account == stored.lender:
         raise ShareLoanRefused("You are the lender, and would pay yourself. You can forgive debt.")
@@ -173,9 +175,9 @@ async def plan_repayment(
         if position.uncollected_usd6:
             texts.append(f"Collecting would repay {price(min(position.uncollected_usd6, debt))}.")
         raise ShareLoanRefused(" ".join(filter(None, texts)), value=due, limit=held)
-    approval = await context.dollar_approval(most, most - due)
+    approval = await context.dollar_approval(max_usd6, max_usd6 - due)
     return await context.plan(
-        text, "repay", *loan, most, approval=approval, done_before=done_before
+        text, "repay", *loan, max_usd6, approval=approval, done_before=done_before
     )
 
 
@@ -201,9 +203,10 @@ async def plan_release_to(
         raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
     text = f"You send {share_count(units)} from your loan wallet to {receiver}, without payment."
     same = (
-        f"{share_count(units)} were already sent there at {utc(one.time)}."
-        for one in position.history.latest_day(context.moment.time)
-        if (one.event.fields.get("receiver"), one.event.fields.get("shares")) == (receiver, units)
+        f"{share_count(units)} were already sent there at {utc(timed.time)}."
+        for timed in position.history.latest_day(context.moment.time)
+        if (timed.event.fields.get("receiver"), timed.event.fields.get("shares"))
+        == (receiver, units)
     )
     return await context.plan(
         text, "releaseTo", *loan, receiver, units, done_before=next(same, None)
@@ -222,10 +225,14 @@ async def plan_price(
     position, until = await context.position(loan), context.moment.time + hours * EPOCH_SECONDS
     text = "You withdraw your price."
     if price_usd6:
-        least = position.stored.least_holding
+        min_holding = position.stored.least_holding
         text = f"You offer the loan’s shares at {price(price_usd6)} each until {utc(until)}."
         text += " Buyers can take as many as repay the loan"
-        text += f", and {share_count(least)} more. If fewer would remain, all." if least else "."
+        text += (
+            f", and {share_count(min_holding)} more. If fewer would remain, all."
+            if min_holding
+            else "."
+        )
         if price_usd6 < position.floor_usd6:
             text += f" To protect the lender, they pay at least {price(position.floor_usd6)} now."
     return await context.plan(text, "setPrice", *loan, price_usd6, until)

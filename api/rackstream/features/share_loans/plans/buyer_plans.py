@@ -28,7 +28,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
     if reason := _not_for_sale(position):
         raise ShareLoanRefused(f"{reason} {done_before or ''}".strip(), value=units)
     await context.require_payable(context.account)
-    wallet, most_price = position.history.wallet, _most_price(position)
+    wallet, max_price = position.history.wallet, _max_price(position)
     held = await context.coin.balance_of(context.account)
 
     async def obstacle(quantity: int) -> str | None:
@@ -36,22 +36,22 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
             return f"At most {share_count(position.shares_for_sale)} can be bought."
         if rule := await context.why_not(loan.cluster_id, wallet, context.account, quantity):
             return describe_rule(rule, "borrower")
-        if (cost := _cost_up(quantity, most_price)) > held:
+        if (cost := _cost_up(quantity, max_price)) > held:
             return f"The shares cost {price(cost)}, and you have {price(held)}."
         return None
 
     # The shares for sale grow with the interest. Without a margin, a speck of debt would be left.
-    most_units = min(units, _with_margin(position.shares_for_sale))
+    max_units = min(units, _with_margin(position.shares_for_sale))
     units = min(units, position.shares_for_sale)
     if reason := await obstacle(units):
         share = await context.share_of(loan.cluster_id)
         bounds = await holding_bounds(context.identity, share.address, wallet, context.account)
-        bounds |= {position.shares_for_sale, held * UNIT // most_price}
+        bounds |= {position.shares_for_sale, held * UNIT // max_price}
         nearest = await nearest_passing(units, bounds, obstacle)
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
         text = f"{reason} {others} would pass. {done_before or ''}".strip()
         raise ShareLoanRefused(text, value=units, limit=nearest)
-    total = _cost_up(most_units, most_price)
+    total = _cost_up(max_units, max_price)
     text = (
         f"You buy {share_count(units)} of cluster {loan.cluster_id} at"
         f" {price(position.price_usd6)} each, and pay at most {price(total)}. You get fewer if the"
@@ -59,7 +59,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
     )
     approval = await context.dollar_approval(total, total - _cost_up(units, position.price_usd6))
     return await context.plan(
-        text, "buy", *loan, most_units, most_price, approval=approval, done_before=done_before
+        text, "buy", *loan, max_units, max_price, approval=approval, done_before=done_before
     )
 
 
@@ -71,7 +71,7 @@ def _not_for_sale(position: LoanPosition) -> str | None:
     return None
 
 
-def _most_price(position: LoanPosition) -> int:
+def _max_price(position: LoanPosition) -> int:
     """The floor rises with the interest."""
     return max(position.price_usd6, _with_margin(position.floor_usd6))
 

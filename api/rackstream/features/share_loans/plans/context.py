@@ -92,16 +92,16 @@ class ShareLoanContext:
         if borrower is not None:
             return ShareLoanId(ClusterId(cluster_id), borrower)
         loans = [
-            one
-            for one in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK)
-            if one.id.cluster_id == cluster_id and await self._acts_for(share, one.id.borrower)
+            loan
+            for loan in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK)
+            if loan.id.cluster_id == cluster_id and await self._acts_for(share, loan.id.borrower)
         ]
-        if len(borrowers := [one.id.borrower for one in loans if one.is_open]) > 1:
+        if len(borrowers := [loan.id.borrower for loan in loans if loan.is_open]) > 1:
             raise ShareLoanRefused(
                 f"You have several loans. Name the borrower: {' or '.join(borrowers)}.",
                 value=self.account,
             )
-        first = min(loans, key=lambda one: (not one.is_open, one.is_released), default=None)
+        first = min(loans, key=lambda loan: (not loan.is_open, loan.is_released), default=None)
         return first.id if first else ShareLoanId(ClusterId(cluster_id), self.account)
 
     async def _acts_for(self, share: ClusterShare, wallet: Address | None) -> bool:
@@ -134,7 +134,7 @@ class ShareLoanContext:
         enough: otherwise a plan that is made again after its approval would need another one.
         """
         offers = self.book.open_offers(self.moment.time)
-        offered = sum(one.left_usd6 for one in offers if one.terms.maker == self.account)
+        offered = sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
         coin, spender, total = self.coin, self.contract.address, offered + amount_usd6
         if await coin.allowance(self.account, spender) >= total - margin_usd6 // 2:
             return None

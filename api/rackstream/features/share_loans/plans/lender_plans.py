@@ -69,11 +69,11 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
             limit=held,
         )
     same = (
-        f"You have already posted this as offer {short_id(one.id)}."
-        for one in context.book.offers.values()
-        if not one.is_cancelled
-        and now < one.terms.expires_at
-        and one.terms._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
+        f"You have already posted this as offer {short_id(posted.id)}."
+        for posted in context.book.offers.values()
+        if not posted.is_cancelled
+        and now < posted.terms.expires_at
+        and posted.terms._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
     )
     return await context.plan(
         words.describe_offer(offer),
@@ -119,18 +119,18 @@ async def plan_forgiveness(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
     """Forgive `amount_usd6`; if None, all."""
-    position, most = (
+    position, max_usd6 = (
         await context.position(loan),
         UINT64_MAX if amount_usd6 is None else amount_usd6,
     )
-    require_ranges(ShareLoanRefused, ("amount", most, 1, UINT64_MAX, price))
+    require_ranges(ShareLoanRefused, ("amount", max_usd6, 1, UINT64_MAX, price))
     debt = position.debt_usd6
-    text = f"You forgive {price(min(most, debt))} of the {price(debt)} that are owed to you."
+    text = f"You forgive {price(min(max_usd6, debt))} of the {price(debt)} that are owed to you."
     at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, context.moment.time)
-    done_before = f"{price(most)} were already forgiven at {utc(at)}." if at else None
+    done_before = f"{price(max_usd6)} were already forgiven at {utc(at)}." if at else None
     # A margin for interest, but not for a larger loan that the borrower takes meanwhile.
     return await context.plan(
-        text, "forgive", *loan, min(most, debt + debt // 100 + 1), done_before=done_before
+        text, "forgive", *loan, min(max_usd6, debt + debt // 100 + 1), done_before=done_before
     )
 
 

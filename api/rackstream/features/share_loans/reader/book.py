@@ -129,7 +129,7 @@ class ShareLoanBook:
     owed_usd6: dict[Address, int] = field(default_factory=dict)
 
     def open_offers(self, now: int) -> Iterator[PostedLoanOffer]:
-        return (one for one in self.offers.values() if one.is_open(now))
+        return (offer for offer in self.offers.values() if offer.is_open(now))
 
     def apply(self, event: DecodedEvent, time: int) -> None:
         """Book the next event of OFFER_EVENTS, LENDER_EVENTS or LOAN_EVENTS."""

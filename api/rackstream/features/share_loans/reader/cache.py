@@ -72,11 +72,15 @@ class ShareLoanCache:
         self._values = KeyedCache(self._read_value, ENTRIES_KEPT)
 
     async def offers_in(self, block: Block, cluster_id: int) -> list[FundedLoanOffer]:
-        return [one for one in await self.offers(block) if one.offer.terms.cluster_id == cluster_id]
+        return [
+            funded
+            for funded in await self.offers(block)
+            if funded.offer.terms.cluster_id == cluster_id
+        ]
 
     async def loans_in(self, block: Block, cluster_id: int) -> list[LoanHistory]:
         loans = (await self.book(block)).loans.values()
-        return _by_urgency((one for one in loans if one.id.cluster_id == cluster_id), block.time)
+        return _by_urgency((loan for loan in loans if loan.id.cluster_id == cluster_id), block.time)
 
     async def loans_of(self, block: Block, account: Address) -> AccountShareLoans:
         """Raises Busy if too many other accounts are being read."""
@@ -90,7 +94,7 @@ class ShareLoanCache:
         return await self._positions.get((block, loan)) if is_known else None
 
     async def positions(self, block: Block, loans: Iterable[LoanHistory]) -> list[LoanPosition]:
-        keys = [(block, one.id) for one in loans]
+        keys = [(block, loan.id) for loan in loans]
         return await map_concurrently(self._positions.get, keys, _PARALLEL)
 
     async def for_sale(
@@ -98,19 +102,21 @@ class ShareLoanCache:
     ) -> list[LoanPosition]:
         """At most `limit` loans whose collateral can be bought, by cluster, the cheapest first."""
         candidates = (
-            one
-            for one in (await self.book(block)).loans.values()
-            if cluster_id in (None, one.id.cluster_id)
-            and (0 < one.notice_ends_at <= block.time or block.time < one.asked_until)
+            loan
+            for loan in (await self.book(block)).loans.values()
+            if cluster_id in (None, loan.id.cluster_id)
+            and (0 < loan.notice_ends_at <= block.time or block.time < loan.asked_until)
         )
         found = await self.positions(block, _by_urgency(candidates, block.time)[:limit])
-        offered = (one for one in found if one.shares_for_sale)
-        return sorted(offered, key=lambda one: (one.history.id.cluster_id, one.price_usd6))
+        offered = (position for position in found if position.shares_for_sale)
+        return sorted(
+            offered, key=lambda position: (position.history.id.cluster_id, position.price_usd6)
+        )
 
     async def lending(self, block: Block) -> list[ClusterLending]:
         """The clusters with open offers or loans, by id."""
         histories = (await self.book(block)).loans.values()
-        loans = Counter(one.id.cluster_id for one in histories if one.is_open)
+        loans = Counter(loan.id.cluster_id for loan in histories if loan.is_open)
         offers = Counter[ClusterId]()
         rates = defaultdict[ClusterId, list[int]](list)
         for funded in await self.offers(block):
@@ -119,8 +125,13 @@ class ShareLoanCache:
             if funded.covered_usd6 and terms.reserved_for is None:
                 rates[terms.cluster_id].append(terms.rate_bps)
         return [
-            ClusterLending(one, offers[one], loans[one], min(rates[one], default=None))
-            for one in sorted(offers + loans)
+            ClusterLending(
+                cluster_id,
+                offers[cluster_id],
+                loans[cluster_id],
+                min(rates[cluster_id], default=None),
+            )
+            for cluster_id in sorted(offers + loans)
         ]
 
     async def unsettled_in_time(self, block: Block, owner: Address) -> list[LoanPosition] | None:
@@ -134,7 +145,11 @@ class ShareLoanCache:
         except (TimeoutError, Unavailable, ChainError) as error:
             _log.warning("loans against shares not shown", reason=reason_of(error))
             return None
-        return [one for one in found if one.debt_usd6 or one.shares or one.uncollected_usd6]
+        return [
+            position
+            for position in found
+            if position.debt_usd6 or position.shares or position.uncollected_usd6
+        ]
 
     async def value(self, block: Block, cluster_id: ClusterId) -> ShareValue | None:
         """None if the cluster has no shares, or one of its contracts cannot be read."""
@@ -158,8 +173,8 @@ class ShareLoanCache:
             found = await self.reader.loans_of(book, account, block.number)
         loans = _by_urgency(found, block.time)
         return AccountShareLoans(
-            tuple(one for one in loans if one.lender != account or one.id.borrower == account),
-            tuple(one for one in loans if one.lender == account),
+            tuple(loan for loan in loans if loan.lender != account or loan.id.borrower == account),
+            tuple(loan for loan in loans if loan.lender == account),
         )
 
     async def _read_value(self, key: tuple[Block, ClusterId]) -> ShareValue | None:

@@ -100,8 +100,8 @@ class LoanPosition:
     @property
     def floor_usd6(self) -> int:
         """The lowest price at which a share can be sold now; 0 without shares that could move."""
-        held, least = self.shares - self.frozen_shares, self.stored.least_holding
-        counted = held - least if held > least else held
+        held, min_holding = self.shares - self.frozen_shares, self.stored.least_holding
+        counted = held - min_holding if held > min_holding else held
         return -(-self.debt_usd6 * UNIT // counted) if counted else 0
 
 
@@ -137,13 +137,17 @@ class ShareLoanReader:
     async def offers(self, book: ShareLoanBook, moment: ChainMoment) -> list[FundedLoanOffer]:
         """The open offers by cluster, the lowest rate first. Uncovered offers come last."""
         offers = list(book.open_offers(moment.time))
-        makers = {one.terms.maker for one in offers}
-        found = await map_concurrently(lambda one: self.funds_of(one, moment.at), makers, _PARALLEL)
+        makers = {offer.terms.maker for offer in offers}
+        found = await map_concurrently(
+            lambda maker: self.funds_of(maker, moment.at), makers, _PARALLEL
+        )
         funds = dict(zip(makers, found, strict=True))
         funded = []
-        for one in offers:
-            most = min(one.left_usd6, funds[one.terms.maker])
-            funded.append(FundedLoanOffer(one, most if most >= one.smallest_usd6 else 0))
+        for offer in offers:
+            max_usd6 = min(offer.left_usd6, funds[offer.terms.maker])
+            funded.append(
+                FundedLoanOffer(offer, max_usd6 if max_usd6 >= offer.smallest_usd6 else 0)
+            )
         return sorted(funded, key=_rank)
 
     async def funds_of(self, lender: Address, at: At) -> int:
@@ -164,12 +168,12 @@ class ShareLoanReader:
         known = await identity.attestation_of(account, block=at)
         wallets = await identity.wallets_of(known.investor_id, block=at) if known else ()
         loans = reversed(book.loans.values())
-        return [one for one in loans if one.lender == account or one.id.borrower in wallets]
+        return [loan for loan in loans if loan.lender == account or loan.id.borrower in wallets]
 
     async def positions(
         self, loans: Iterable[LoanHistory], moment: ChainMoment
     ) -> list[LoanPosition]:
-        return await map_concurrently(lambda one: self.position(one, moment), loans, _PARALLEL)
+        return await map_concurrently(lambda loan: self.position(loan, moment), loans, _PARALLEL)
 
     async def position(self, loan: LoanHistory, moment: ChainMoment) -> LoanPosition:
         contract, client, address_of = self.contract, self._client, self._deployment.address_of
