@@ -103,7 +103,8 @@ def refuse_well_known(address: Address, chain_id: int) -> None:
     """Raise KeyRefused for a test account, whose key is public, unless the chain is local."""
     if chain_id != LOCAL_CHAIN_ID and address in WELL_KNOWN_ACCOUNTS:
         raise KeyRefused(
-            f"{address} is a well-known test account: refused on chain {chain_id}",
+            f"{address} is a well-known test account, whose key is public: refused on chain"
+            f" {chain_id}",
             value=address,
             limit=LOCAL_CHAIN_ID,
         )

@@ -39,7 +39,7 @@ class Terminal:
     def json(self, line: str, account: AccountAPI | None = None) -> Any:
         # The runner echoes answers to standard output, where a terminal would show them.
         text = self.ok(f"{line} --json", account)
-        return json.loads(text.lstrip().removeprefix("y\n"))
+        return json.loads(text.lstrip("y \n"))
 
     def refused(self, line: str, account: AccountAPI | None = None) -> str:
         """The standard error of a command that fails and sends nothing."""

@@ -133,7 +133,7 @@ def _signature(entry: AbiEntry) -> str:
 
 @cache
 def _struct(names: tuple[str, ...]) -> Callable[[Iterable[Any]], tuple[Any, ...]]:
-    kind: Any = namedtuple("Struct", names, rename=True)
+    kind: Any = namedtuple("Struct", names, rename=True)  # type: ignore[misc]
     make: Callable[[Iterable[Any]], tuple[Any, ...]] = kind._make
     return make
 

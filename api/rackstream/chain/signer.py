@@ -129,7 +129,19 @@ class KeySigner(Signer):
         account = self._account
         request = await transaction_request(client, self.address, step, gas_limit)
         signed = account.sign_transaction(request)
-        return bytes(await web3_on(client).eth.send_raw_transaction(signed.raw_transaction))
+        try:
+            await web3_on(client).eth.send_raw_transaction(signed.raw_transaction)
+        except NodeRefused:
+            # After a lost answer, the next node refuses the nonce if the transaction is mined.
+            if not await client.is_known(signed.hash):
+                raise
+        except Unavailable as error:
+            raise NotMined(
+                f"{error.message}. Transaction {to_hex(signed.hash)} may have been sent: look it"
+                " up before you try again",
+                value=to_hex(signed.hash),
+            ) from error
+        return bytes(signed.hash)
 
     def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
         signed = self._account.sign_typed_data(full_message=dict(typed_data))
@@ -224,10 +236,17 @@ async def send_plan(
             return sent
 
 
-async def wait_until_idle(client: ChainClient, account: Address) -> None:
-    """Wait for the account's pending transactions. Planned without their effects, a payment that an
-    interrupted command sent would be made twice. Raises NotMined."""
+async def wait_until_idle(
+    client: ChainClient, account: Address, warn: Callable[[str], None]
+) -> bool:
+    """Wait for the account's pending transactions; returns whether it had any. Raises NotMined.
+
+    Planned without their effects, a payment that an interrupted command sent would be made twice.
+    """
     pending = await client.nonce_of(account, "pending")
+    if await client.nonce_of(account) >= pending:
+        return False
+    warn(f"Waiting until the pending transactions of {account} are mined.")
     deadline = time.monotonic() + MINING_SECONDS
     while (mined := await client.nonce_of(account)) < pending:
         if time.monotonic() > deadline:
@@ -238,6 +257,7 @@ async def wait_until_idle(client: ChainClient, account: Address) -> None:
                 limit=pending,
             )
         await asyncio.sleep(_POLL_SECONDS)
+    return True
 
 
 async def _send_step(platform: Platform, step: Step, signer: Signer, deployer: Signer) -> Receipt:

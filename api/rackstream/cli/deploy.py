@@ -101,6 +101,7 @@ def deploy(yes: bool, dry_run: bool, is_json: bool, **given: Any) -> None:
     from rackstream.chain import roles
     from rackstream.chain.networks import network_name
     from rackstream.deployment.record import Record
+    from rackstream.formatting import duration
     from rackstream.kit.cli import ape_bridge
     from rackstream.kit.cli.run import ask_to_sign
 
@@ -115,7 +116,13 @@ def deploy(yes: bool, dry_run: bool, is_json: bool, **given: Any) -> None:
             *(f"      {roles.name_of(role):14}{who}" for role, who in holders.grants()),
         ]
         if "Authority" in missing:
-            lines.append("  The admin is also the treasury, which can never be changed.")
+            lines += [
+                f"  The stablecoin is {given['stablecoin'] or 'a new test dollar'}.",
+                "  The admin is also the treasury. Stablecoin and treasury can never be changed.",
+                f"  Figures can be disputed for {duration(given['dispute_window_seconds'])}.",
+            ]
+        if given["discard_record"]:
+            lines.append("  The record of the earlier local chain is deleted.")
         click.echo("\n".join(lines), err=True)
         if dry_run:
             return False
@@ -130,7 +137,7 @@ def deploy(yes: bool, dry_run: bool, is_json: bool, **given: Any) -> None:
         for line in deploy_with_ape(account, connection.deployments, confirm, **given):
             click.echo(connection.complete_hints(line), err=is_json)
         if is_json:
-            record = Record(Path(connection.deployments))
+            record = Record(Path(connection.deployments).expanduser())
             summary |= {"chainId": record.chain_id, "contracts": record.addresses()}
             click.echo(json.dumps(summary, indent=2))
 
@@ -168,7 +175,7 @@ def deploy_with_ape(
             "this command writes to the deployment record, so it needs the record's own folder, not"
             " a URL"
         )
-    deployer, folder = signing_account(account), Path(deployments or DIRECTORY)
+    deployer, folder = signing_account(account), Path(deployments or DIRECTORY).expanduser()
     is_rehearsal = rollout.is_temporary_chain()
     known = {} if is_rehearsal else granted_so_far(Record(folder))
     chosen = rollout.holders_of(

@@ -23,14 +23,14 @@ def fresh_current() -> Iterator[None]:
 
 
 def test_is_fresh__newest_release_file__is_what_the_contracts_give() -> None:
-    assert artifacts.is_fresh(), "run `rackstream run export_abis`; CONTRIBUTING.md lists all steps"
+    assert artifacts.is_fresh(), "run `rackstream dev export-abis`; CONTRIBUTING.md lists all steps"
 
 
 def test_contracts__sources_of_the_newest_release__come_from_its_file() -> None:
     newest = contract_releases.load(contract_releases.newest_name())
 
-    assert contract_build.is_released(), "run `rackstream run export_abis`"
-    assert contract_build.contracts() is contract_build.containers(newest)
+    assert contract_build.is_released(), "run `rackstream dev export-abis`"
+    assert contract_build.contracts.__wrapped__() is contract_build.containers(newest)
 
 
 @pytest.mark.parametrize(

@@ -54,8 +54,17 @@ async def recover(platform: Platform) -> list[str]:
     client, pending = platform.client, platform.deployment.pending
     if pending is None:
         return []
+    sent = await client.nonce_of(pending.deployer, "pending")
+    mined = await client.nonce_of(pending.deployer)
+    if mined < sent:
+        raise DeploymentError(
+            f"a transaction of {pending.deployer} is pending, and may create a contract of an"
+            " interrupted run. Run this again when it is mined",
+            value=mined,
+            limit=sent,
+        )
     recovered = []
-    for nonce in range(pending.nonce, await client.nonce_of(pending.deployer)):
+    for nonce in range(pending.nonce, mined):
         address = created_address(pending.deployer, nonce)
         if not await client.code_at(address):
             continue

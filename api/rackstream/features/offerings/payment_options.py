@@ -53,6 +53,11 @@ class WantedPayment:
         if paid_usd6:
             run.say(f"{run.address} has already {done.format(price(paid_usd6))}")
         if self.total_usd6 is None:
+            if run.had_pending:
+                raise click.ClickException(
+                    f"a transaction of {run.address} was pending, and could be this payment. It is"
+                    " mined now. Nothing was sent: run this again to pay once more, or use --total"
+                )
             return self.amount_usd6 or 0
         if paid_usd6 >= self.total_usd6:
             run.say(f"nothing sent: the total of {price(self.total_usd6)} is reached")

@@ -183,8 +183,10 @@ async def pay_supplier(
     """Pay the payee what is due. Raises Conflict while the payee is being replaced."""
     await _paying_vehicle(platform, cluster_id, pay_old_payee)
     found = await read_offering(platform, cluster_id)
-    text = f"Pay {price(found.releasable_usd6)} from the escrow to {found.terms.payee}."
-    return Plan.of(platform.get(Offering).step("release", cluster_id, text=text))
+    # A term, so that the signer is asked again after the acceptance test has set the amount.
+    due = f"{price(found.releasable_usd6)} are due to {found.terms.payee}."
+    step = platform.get(Offering).step("release", cluster_id, text="Pay that from the escrow.")
+    return Plan.of(step, terms=[due])
 
 
 async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd6: int) -> Plan:

@@ -65,6 +65,8 @@ class Run(Observer):
         self.connection = connection
         self.mode = mode
         self.asks = not mode.yes
+        self.had_pending = False
+        """Whether the account had a pending transaction at the start, as after an interruption."""
         self._accepted: set[str] | None = None
         self._is_again = False
         self._result: dict[str, Any] = {}
@@ -93,6 +95,15 @@ class Run(Observer):
         signer = self.connection.find_signer(alias)
         refuse_well_known(signer.address, self.platform.chain_id)
         return signer
+
+    async def wait_for_pending(self) -> None:
+        """Wait for the pending transactions of the account and the deployer. Raises NotMined."""
+        client, mode = self.platform.client, self.mode
+        # An old spelling can also read, and then needs no account.
+        if mode.sender or self.connection.account or client.chain_id == LOCAL_CHAIN_ID:
+            self.had_pending = await wait_until_idle(client, self.address, self.warn)
+        if mode.deployer is not None:
+            await wait_until_idle(client, self._find(mode.deployer).address, self.warn)
 
     # -- sending ----------------------------------------------------------------------------------
 
@@ -261,10 +272,8 @@ def start(
         )
         run = Run(platform, connection, mode)
         try:
-            # An old spelling can also read, and then needs no account.
-            has_account = connection.account is not None or platform.chain_id == LOCAL_CHAIN_ID
-            if needs.signer is not None and has_account and not mode.dry_run:
-                await wait_until_idle(platform.client, run.address)
+            if needs.signer is not None and not mode.dry_run:
+                await run.wait_for_pending()
             with suppress(_Stopped):
                 await action(run)
         finally:

@@ -1,12 +1,28 @@
 """What all sending commands share: simulation, confirmation, dry runs and JSON."""
 
 import json
+from dataclasses import replace
+from types import SimpleNamespace
 
+import click
 import pytest
 from ape import chain
 
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import PendingRecord
 from rackstream.chain.plan import Plan
-from rackstream.errors import ChainError, ContractReverted
+from rackstream.chain.signer import NotMined
+from rackstream.deployment.record import Record
+from rackstream.errors import (
+    ChainError,
+    ChainTimeout,
+    ContractReverted,
+    DeploymentError,
+    NodeRefused,
+)
+from rackstream.features.offerings.payment_options import WantedPayment
+from rackstream.features.platform.plans import mint
 
 MINT = "dev mint --to TEST::11 --dollars 5"
 
@@ -47,8 +63,6 @@ def test_send__missing_role__is_named(terminal, attacker):
 
 
 def test_send__gas_limit__has_the_services_margin(record, deployer, holder):
-    from rackstream.features.platform.plans import mint
-
     receipt = record.send(deployer, mint, holder.address, 1).receipt
 
     sent = chain.provider.make_request("eth_getTransactionByHash", ["0x" + receipt.tx_hash.hex()])
@@ -79,3 +93,64 @@ def test_send_plan__planner_repeats_a_mined_step__stops(record, deployer, holder
         record.send(deployer, forgetful)
 
     assert record.system().stablecoin.balanceOf(holder) == 1
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_send__answer_lost_after_the_node_took_it__is_no_plain_failure(
+    record, deployer, holder, monkeypatch, is_refused
+):
+    send_raw = ChainClient.send_raw
+
+    async def lose_the_answer(client, raw):
+        await client.wait_for_receipt(await send_raw(client, raw), 60)
+        if is_refused:
+            raise NodeRefused("eth_sendRawTransaction", -32000, "nonce too low")
+        raise ChainTimeout("eth_sendRawTransaction", 10)
+
+    monkeypatch.setattr(ChainClient, "send_raw", lose_the_answer)
+    if is_refused:
+        assert record.send(deployer, mint, holder.address, 1).receipt.succeeded
+    else:
+        with pytest.raises(NotMined, match=r"Transaction 0x\w{64} may have been sent"):
+            record.send(deployer, mint, holder.address, 1)
+
+
+@pytest.fixture
+def pending_once(monkeypatch):
+    """Each account seems to have a pending transaction when it is first asked."""
+    nonce_of, asked = ChainClient.nonce_of, set()
+
+    async def lagging(client, address, at="latest"):
+        is_first = at == "latest" and address not in asked
+        if is_first:
+            asked.add(address)
+        return await nonce_of(client, address, at) - is_first
+
+    monkeypatch.setattr(ChainClient, "nonce_of", lagging)
+
+
+@pytest.mark.usefixtures("pending_once")
+def test_send__transaction_pending__waits_and_says_so(terminal):
+    result = terminal.run(MINT)
+
+    assert result.exit_code == 0
+    assert result.stderr.startswith("Waiting until the pending transactions of")
+
+
+def test_wanted_payment__amount_after_a_pending_transaction__is_not_paid_again():
+    run = SimpleNamespace(had_pending=True, address="0xA", say=print)
+
+    with pytest.raises(click.ClickException, match="could be this payment"):
+        WantedPayment(100, None).rest(run, 100, "lent {}")
+    assert WantedPayment(None, 150).rest(run, 100, "lent {}") == 50
+
+
+@pytest.mark.usefixtures("pending_once")
+def test_recover__creation_still_pending__keeps_the_marker(record, deployer, tmp_path):
+    marker = PendingRecord(deployer.address, deployer.nonce - 1, 0)
+    deployments.save(tmp_path, replace(record.deployment, pending=marker))
+
+    with pytest.raises(DeploymentError, match="is pending"):
+        Record(tmp_path).recover()
+
+    assert Record(tmp_path).deployment.pending == marker

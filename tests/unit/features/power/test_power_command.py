@@ -122,7 +122,8 @@ def test_curtail__announced_in_time__the_grids_payment_becomes_income_once(
     assert "saves 7.280 kWh. Lessees get back up to $19.00" in terms
     assert "another curtailment" in terminal.refused(curtail(1, 3, 5), operator)
     terminal.ok(curtail(1, 4, 5), operator)
-    terminal.old(f"power --cluster 1 --curtail 0 {hours(4, 5)}", operator, answer="n")
+    withdraw = f"power --cluster 1 --curtail 0 --from {_at(now + 4)} --until {_at(now + 5)}"
+    assert terminal.old(withdraw, operator, answer="n").exit_code == 0
     terminal.ok(paid, operator)
     again = terminal.old(f"power --cluster 1 --grid-paid 29 --from {_at(now + 2)}", operator)
     assert "Nothing sent" in again.stdout
