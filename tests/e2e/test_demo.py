@@ -147,11 +147,11 @@ def test_demo__every_kind_of_process_killed__recovers_and_loses_nothing(
 def test_demo__malformed_requests__refused_with_file_row_and_reason(
     start: Start, tmp_path: Path
 ) -> None:
-    requests = requests_file(tmp_path / "bad requests.csv", [(5, 1), (0, 1)])
+    requests = requests_file(tmp_path / "bad requests.csv", [(5, 1), (1_000_001, 1)])
     demo = start("demo", ["--requests", str(requests)])
     assert demo.wait(60) == 2
     said = demo.text().replace("\n", "")
-    assert f"{requests}: row 2: ContextTokens 0 is outside 1 to 1000000" in said
+    assert f"{requests}: row 2: ContextTokens 1000001 is outside 0 to 1000000" in said
 
 
 def test_demo__told_to_stop__leaves_nothing_behind(start: Start) -> None:

@@ -17,13 +17,12 @@ def test_role_holders__mistyped_admin__is_refused():
 
 
 @pytest.mark.parametrize(
-    ("cells", "readings"),
-    [
-        (["1.000"], "1 or 1000"),
-        (["1.000", "2,5"], "1 or 1000"),
-        (["1.234", "2,5"], "1,2340 or 1234"),
-    ],
+    ("cell", "readings"), [("1.000", "1 or 1000"), ("1.234", "1.2340 or 1234")]
 )
-def test_parse_amounts__ambiguous_point__offers_unambiguous_readings(cells, readings):
+def test_parse_amounts__ambiguous_point__offers_unambiguous_readings(cell, readings):
     with pytest.raises(Malformed, match=f"expected {readings}: the point"):
-        parse_amounts(list(enumerate(cells, start=2)), "shares", ";")
+        parse_amounts([(2, cell)], "shares", ";")
+
+
+def test_parse_amounts__column_shows_a_decimal_comma__points_separate_thousands():
+    assert parse_amounts([(2, "1.234"), (3, "2,5")], "shares", ";") == [1_234_000_000, 2_500_000]

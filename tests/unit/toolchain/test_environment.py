@@ -8,6 +8,7 @@ import tomllib
 import venv
 from pathlib import Path
 
+import click
 import pytest
 
 from rackstream.version import VERSION
@@ -112,6 +113,8 @@ def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_
 def test_put_sources_on_path__from_another_folder__runs_the_command(tmp_path: Path) -> None:
     venv.create(tmp_path / "environment", with_pip=False)
     environment.put_sources_on_path(tmp_path / "environment" / "bin" / "python")
+    (site_packages,) = tmp_path.glob("environment/lib/*/site-packages")
+    (site_packages / "click").symlink_to(Path(click.__file__).parent)
     command = [tmp_path / "environment" / "bin" / "rackstream", "--version"]
     shown = subprocess.run(command, cwd=tmp_path, env={}, capture_output=True, text=True)
     assert shown.stdout == f"rackstream {VERSION}\n", shown.stderr
