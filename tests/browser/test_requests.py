@@ -121,9 +121,9 @@ async def test_claim__more_clusters_than_allowed__simulates_and_pays_the_best_on
 ) -> None:
     simulate, simulated = ClusterShare.would_claim, []
 
-    async def would_claim(share: ClusterShare, owner: Address) -> int:
+    async def would_claim(share: ClusterShare, owner: Address, **options) -> int:
         simulated.append(share.address)
-        return await simulate(share, owner)
+        return await simulate(share, owner, **options)
 
     monkeypatch.setattr(ClusterShare, "would_claim", would_claim)
     monkeypatch.setattr("rackstream.features.income.plans.claims.MAX_CLAIMS", 1)

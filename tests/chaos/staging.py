@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
+from types import SimpleNamespace
 
+from rackstream.chain import deployments
+from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import LOCAL_CHAIN_ID, ClusterId, Epoch
 from tests.chaos.faults import CHANGES
 from tests.chaos.schedule import ANNOUNCED, NOTICE_EPOCHS, OFFSETS, Schedule
+from tests.support.court import Clerk
 from tests.support.reporting import FIRST_EPOCH, GENESIS, Stage
 from tests.support.scenario import Scenario, travel_to
 from tests.support.stage import make_stage, name_reporters, open_in_turn
@@ -23,10 +27,19 @@ def staged(folder: Path, gpu_sets: Mapping[ClusterId, GpuSet], schedule: Schedul
 
     def announce_and_open(scenario: Scenario, gpu_sets: Mapping[ClusterId, GpuSet]) -> None:
         name_reporters(scenario)
+        system = scenario.system
+        # The stage's own record is written later.
+        records = {
+            name: ContractRecord(contract.address, 0, "", {}, "", "")
+            for name, contract in system.by_name().items()
+        }
+        early = Deployment(LOCAL_CHAIN_ID, system.stablecoin.address, records)
+        deployments.save(folder / "early", early)
+        acting = SimpleNamespace(**vars(system), clerk=Clerk(folder / "early"))
         for notice in schedule.notices:
             if notice.epoch < 0:
                 travel_to(epoch_start(Epoch(FIRST_EPOCH + notice.epoch)) + OFFSETS[ANNOUNCED])
-                announcements[notice.fault](operators, notice)(scenario.system)
+                announcements[notice.fault](operators, notice)(acting)
         travel_to(GENESIS)
         open_in_turn(scenario, gpu_sets)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Annotated, Final
@@ -9,6 +10,7 @@ from typing import Annotated, Final
 from fastapi import Query, Request, Response
 from starlette.exceptions import HTTPException
 
+from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import (
     InvalidInput,
@@ -80,10 +82,12 @@ async def get_transaction(request: Request, address: str, tx_hash: str, clusters
     """What a transaction did; an empty object while it is not mined."""
     platform = site_of(request).platform
     owner = parse_address(address, "address")
-    shares = await shares_of(platform, parse_clusters(clusters))
-    return await outcome_of(
-        request, tx_hash, lambda logs: describe_outcome(platform, owner, logs, shares)
-    )
+    cluster_ids = parse_clusters(clusters)
+
+    async def describe(logs: Sequence[Log]) -> str | None:
+        return describe_outcome(platform, owner, logs, await shares_of(platform, cluster_ids))
+
+    return await outcome_of(request, tx_hash, describe)
 
 
 @routes.page("/portfolio/{address}/payments")

@@ -6,7 +6,7 @@ can name an obstacle before the wallet opens.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Any, Final
@@ -78,7 +78,9 @@ def next_step(plan: Plan) -> Response:
 
 
 async def outcome_of(
-    request: Request, tx_hash: str, describe: Callable[[Sequence[Log]], str | None]
+    request: Request,
+    tx_hash: str,
+    describe: Callable[[Sequence[Log]], Awaitable[str | None] | str | None],
 ) -> Response:
     """What a transaction did; an empty object while it is not mined.
 
@@ -89,7 +91,9 @@ async def outcome_of(
     if receipt is None:
         return _json({})
     if receipt.succeeded:
-        text = describe(receipt.logs) or "The network has confirmed it."
+        described = describe(receipt.logs)
+        said = await described if isinstance(described, Awaitable) else described
+        text = said or "The network has confirmed it."
     else:
         revert = await _revert_of(client, receipt)
         text = _NO_REASON if revert is None else explain(revert).sentence
