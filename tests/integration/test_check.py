@@ -182,7 +182,7 @@ async def test_contracts__other_code__bad_with_both_hashes(plan: Plan) -> None:
 async def test_contracts__deployment_died__noted(plan: Plan) -> None:
     pending = PendingRecord(STRANGER.address, 3, 2)
     plan = replace(plan, deployment=replace(plan.deployment, pending=pending))
-    assert "rackstream run deploy" in await told(plan, NOTED, "contracts")
+    assert "rackstream platform deploy" in await told(plan, NOTED, "contracts")
 
 
 async def test_signing__another_contract__bad(plan: Plan) -> None:
