@@ -1,7 +1,7 @@
 """Accounts by role, and one deployment per session; the chain is restored after every test and
 module.
 
-The contracts are deployed by the same code as `rackstream run deploy`. Fixtures that do not need a
+The contracts are deployed by the code of `rackstream platform deploy`. Fixtures that do not need a
 chain do not start one.
 """
 

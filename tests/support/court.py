@@ -12,6 +12,7 @@ from ape.api import AccountAPI
 from eth_typing import Hash32
 
 from rackstream.chain.platform import Platform
+from rackstream.deployment.network import query_chain
 from rackstream.deployment.record import Record
 from rackstream.deployment.system import System
 from rackstream.domain.signing.codec import to_hex
@@ -34,8 +35,12 @@ class Clerk(Record):
     """A record for disputes. It works in a thread, so that coroutines can use it too."""
 
     def read(self, reader: Callable[[Platform], Awaitable[Any]]) -> Any:
+        # Without the check of the node's history: a stage's record does not have the true blocks.
+        def read(client):
+            return reader(Platform(client, self.deployment))
+
         with ThreadPoolExecutor(1) as thread:
-            return thread.submit(super().read, reader).result()
+            return thread.submit(query_chain, self.chain_id, read).result()
 
     def operator(self, address: Any) -> reader.Operator:
         return self.read(lambda platform: reader.read_operator(platform, address))
