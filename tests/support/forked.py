@@ -32,7 +32,9 @@ class ForkedProgram(Program):
     """A program whose command is `python -m MODULE …`."""
 
     def launch(self) -> None:
-        if sys.platform != "linux":
+        # Another path means other code, such as an earlier release.
+        has_other_code = self.environment.get("PYTHONPATH") != os.environ.get("PYTHONPATH")
+        if sys.platform != "linux" or has_other_code:
             super().launch()
             return
         self.log.parent.mkdir(parents=True, exist_ok=True)
