@@ -184,7 +184,7 @@ def test_install__without_extras_on_the_newest_python__serves_an_investor(
 
     assert "Live" in investor("cluster list")
     (offer,) = json.loads(investor("trade list 1 --json"))["offers"]
-    assert "You bought 500 shares for $50.00" in investor(f"trade take {offer['id']} --yes")
+    assert "You bought 500 shares for $50.00" in investor(f"trade take {offer['offerId']} --yes")
     books.receive(1_000 * 10**6)
     books.distribute()
     chain.mine(timestamp=int(chain.pending_timestamp) + 2 * 86_400)

@@ -50,9 +50,7 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path: Pa
 def test_scenario__an_order_that_fails__refunds_what_the_supplier_returns(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with pytest.raises(SystemExit) as ended:
-        main(["scenario", "order-fails", "--out", str(tmp_path)])
-    assert ended.value.code == 0
+    assert main(["scenario", "order-fails", "--out", str(tmp_path)]) == 0
     assert "The supplier kept $256,000 of its deposit" in capsys.readouterr().out
     figures = json.loads((tmp_path / "order-fails" / "figures.json").read_text())
     assert figures["investors"][0]["refunded"] == "409600000000"
@@ -61,16 +59,12 @@ def test_scenario__an_order_that_fails__refunds_what_the_supplier_returns(
 def test_scenario__a_name_that_does_not_exist__is_refused_before_anything_starts(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with pytest.raises(SystemExit) as ended:
-        main(["scenario", "startr", "--out", str(tmp_path)])
-    assert ended.value.code == 1
+    assert main(["scenario", "startr", "--out", str(tmp_path)]) == 1
     assert "one of starter, colossus" in capsys.readouterr().err.replace("\n", " ")
     assert not list(tmp_path.iterdir())
 
 
 def test_scenario__help__lists_the_scenarios(capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as ended:
-        main(["scenario", "--help"])
-    assert ended.value.code == 0
+    assert main(["scenario", "--help"]) == 0
     shown = capsys.readouterr().out
     assert all(name in shown for name in PRESETS)
