@@ -138,6 +138,10 @@ async def test_statement__hour_in_its_dispute_window_or_unknown_lease__is_not_fo
 
 async def test_statement__gpu_failed_and_replaced__lacks_only_the_rest_of_that_hour(world):
     await world.set_dispute_window(0)
+    # The first hour must be final before the next report. That one would otherwise wait for the
+    # turn of the reporter that is not running, on a clock that stands still.
+    await world.move_to(epoch_end(FIRST_EPOCH) + 1_800)
+    await missing(world, newer(world)[0], 1, 1)
     await measure(world, FIRST_EPOCH + 1)
     for reporter in newer(world):
         assert [await missing(world, reporter, 1, hours) for hours in (2, 1)] == [3_000, 3_000]
