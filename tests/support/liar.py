@@ -48,8 +48,8 @@ async def _inflated(self: ShardedEvidence, *arguments: object) -> ClusterProposa
     return replace(truth, report=ClusterReport(figures, truth.report.sample_root))
 
 
-async def _curtailed(self: BatchStore, *arguments: object) -> dict[int, StoredBatches]:
-    held = await _true_of_shards(self, *arguments)
+async def _curtailed(self: BatchStore, *arguments, **options) -> dict[int, StoredBatches]:
+    held = await _true_of_shards(self, *arguments, **options)
     return held | {min(held): StoredBatches()}
 
 

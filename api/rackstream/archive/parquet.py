@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 from rackstream.archive.files import Archive
 from rackstream.domain.telemetry.blocks import BatchColumns
 from rackstream.domain.telemetry.shard_close import columns_of, selector
-from rackstream.domain.telemetry.shards import Selection, StoredBatches
+from rackstream.domain.telemetry.shards import Block, Selection, StoredBatches
 from rackstream.errors import ArchiveDamaged
 
 # The names and their order are those of `BatchColumns`.
@@ -62,7 +62,7 @@ def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Select
     return sha256(content).digest()
 
 
-def read_block(archive: Archive, name: str, checksum: bytes) -> bytes:
+def read_block(archive: Archive, name: str, checksum: bytes) -> Block:
     """All batches of the file with this SHA-256, as a block. Raises as `write_shard`."""
     content = archive.read(name)
     if content is None:

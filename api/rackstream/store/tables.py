@@ -72,10 +72,12 @@ from __future__ import annotations
 from typing import Final
 
 from sqlalchemy import (
+    ARRAY,
     BigInteger,
     Boolean,
     CheckConstraint,
     Column,
+    Computed,
     ForeignKey,
     ForeignKeyConstraint,
     Identity,
@@ -170,7 +172,11 @@ blocks: Final = Table(
     Column("last_at_ms", BigInteger, nullable=False),
     Column("sample_count", BigInteger, nullable=False),
     # See `domain.telemetry.blocks`.
-    Column("data", LargeBinary, nullable=False),
+    Column("gpu_ids", LargeBinary, nullable=False),
+    Column("roots", LargeBinary, nullable=False),
+    Column("samples", LargeBinary, nullable=False),
+    Column("signatures", LargeBinary, nullable=False),
+    Column("gpus_digest", LargeBinary, Computed("sha256(gpu_ids)", persisted=True)),
     Index(None, "cluster_id", "shard", "last_at_ms"),
     Index(None, "cluster_id", "last_at_ms"),
 )
@@ -205,6 +211,7 @@ closed_shards: Final = Table(
     Column("root", LargeBinary, primary_key=True),
     Column("node_roots", LargeBinary, nullable=False),
     Column("batch_roots", LargeBinary, nullable=False),
+    Column("block_ids", ARRAY(BigInteger), nullable=False, server_default="{}"),
     Column("available_ms", LargeBinary, nullable=False),
     Column("proof_ids", LargeBinary, nullable=False, server_default=text("''::bytea")),
 )

@@ -6,18 +6,17 @@ Run as a module, it is a web server that only reads requests.
 from __future__ import annotations
 
 import asyncio
-import multiprocessing
 import os
 import subprocess
 import sys
 import time
 
 import aiohttp
+import numpy as np
 import psycopg
-import zstandard
 
-from rackstream.domain.signing.hashing import keccak256, keccak256_each
-from rackstream.domain.telemetry.roster import SHARDS
+from rackstream.domain.signing.hash_arrays import keccak256_array
+from rackstream.domain.signing.hashing import keccak256
 from rackstream.kit.processes import free_ports
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.bench.ingest.usage import cpu_seconds
@@ -39,8 +38,10 @@ def recoveries(count: int = 10_000) -> float:
 
 def hashes(count: int = 500_000) -> float:
     """Inner nodes of a Merkle tree."""
+    pairs = np.zeros(count, "V64")
+    keccak256_array(pairs[:1_000])
     started = time.process_time()
-    b"".join(keccak256_each([bytes(64)] * count))
+    keccak256_array(pairs)
     return count / (time.process_time() - started)
 
 
@@ -54,31 +55,6 @@ def copied_rows(postgres: EmbeddedPostgres, count: int = 50_000) -> float:
                 copy.write_row((os.urandom(32), os.urandom(PACKED_BYTES)))
         connection.commit()
         return count / (cpu_seconds(postgres.pid) - started)
-
-
-def bare_close(postgres: EmbeddedPostgres, url: str, nodes: int) -> dict[str, float]:
-    """CPU seconds that any close needs, on all cores as the real one: to read and unpack the stored
-    hour, and to hash a tree of 65 readings for each node. Nothing is computed or stored."""
-    cores = os.cpu_count() or 1
-    jobs = [(url, range(core, SHARDS, cores), nodes // SHARDS * 65) for core in range(cores)]
-    started = cpu_seconds(postgres.pid)
-    with multiprocessing.get_context("spawn").Pool(cores) as pool:
-        reading, hashing = map(sum, zip(*pool.starmap(_bare_shards, jobs), strict=True))
-    reading += cpu_seconds(postgres.pid) - started
-    return {"bareReadCpuSeconds": round(reading, 1), "bareHashCpuSeconds": round(hashing, 1)}
-
-
-def _bare_shards(url: str, shards: range, inner_nodes: int) -> tuple[float, float]:
-    query = "select data from blocks where cluster_id = 1 and shard = %s"
-    # As a reporter's workers do, so that freed memory is used again.
-    bytes(31 * 1024 * 1024)
-    started, hashing = time.process_time(), 0.0
-    with psycopg.connect(url.replace("+psycopg", "")) as connection:
-        for shard in shards:
-            for (block,) in connection.execute(query, [shard], binary=True):
-                zstandard.decompress(block)
-            hashing += inner_nodes / hashes(inner_nodes) if inner_nodes else 0
-    return time.process_time() - started - hashing, hashing
 
 
 async def posts(count: int = 3_000) -> float:

@@ -22,7 +22,6 @@ from rackstream.features.clusters import gpu_manifests
 from rackstream.kit.processes import Program
 from rackstream.store.database import Database
 from rackstream.store.embedded import EmbeddedPostgres
-from tests.bench.ingest.limits import bare_close
 from tests.bench.ingest.site import END_MS, MINUTE_MS, NODE_GPUS, START_MS, Hour, Site, prepare
 from tests.bench.ingest.usage import cpu_seconds, peak_memory
 from tests.support.reporting import CLUSTER, FIRST_EPOCH, ROOT, World, opened
@@ -153,7 +152,6 @@ async def one_reporter(
             "peakMb": round(peak[0] / 1e6),
             "bytesPerSample": round(float(size / samples_since(url, 0)), 1),
         }
-        row |= await asyncio.to_thread(bare_close, postgres, url, len(site.gpus) // NODE_GPUS)
 
 
 def samples_since(url: str, at_ms: int) -> int:

@@ -30,6 +30,7 @@ from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.packed_batches import unpack_batches
 from rackstream.domain.telemetry.samples import sign_batch
 from rackstream.domain.telemetry.sequences import Run, Sequences
+from rackstream.store.samples.batches import INSERT_BLOCK
 from rackstream.types import STILL_IN_SERVICE_MS
 from tests.support.reporting import CLUSTER, FIRST_EPOCH
 
@@ -130,14 +131,13 @@ def _prepare_shard(shard: int) -> list[list[bytes]]:
                 if url == hour.lagging:
                     own = BatchColumns.from_packed(columns.to_packed(~is_missed))
                 connection.execute(
-                    "insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count,"
-                    " data) values (%s, %s, %s, %s, %s, %b)",
+                    INSERT_BLOCK,
                     (
                         CLUSTER,
                         shard,
                         *(START_MS + minute * MINUTE_MS for minute in (first, minutes[-1])),
                         len(own) * NODE_GPUS,
-                        block if own is columns else own.to_block(),
+                        *(block if own is columns else own.to_block())[:4],
                     ),
                 )
         last_ms = START_MS + (hour.live_from - 1) * MINUTE_MS

@@ -47,7 +47,7 @@ alike = st.binary(max_size=2).map(lambda start: start.ljust(32, b"\0"))
 @given(st.lists(st.tuples(st.sampled_from([0, 1, 2, 7]), digests | alike), max_size=70))
 def test_merkle_roots__mixed_trees__equal_the_second_implementation(leaves) -> None:
     trees = np.array([tree for tree, _ in leaves], np.int64)
-    assert merkle_roots(trees, np.array([leaf for _, leaf in leaves], "V32")) == [
+    assert merkle_roots(trees, np.array([leaf for _, leaf in leaves], "V32")).tolist() == [
         heap_root([leaf for tree, leaf in leaves if tree == number])
         for number in sorted(set(trees))
     ]

@@ -197,8 +197,22 @@ def test_close_shard__selection__listed_and_early_batches_only():
     )
 
 
+def test_close_shard__stored_blocks__only_those_used_in_full_are_named_by_id():
+    before, first, second = (
+        signed([Sample(GPU.gpu_id, START + minute * 60_000, 0, 0, 0, 0)]) for minute in (-6, 1, 2)
+    )
+    blocks = [
+        BatchColumns.from_packed(content).to_block()._replace(id=number, signatures=b"")
+        for number, content in enumerate([packed(before, first), packed(second)])
+    ]
+    closed = close_shard(Roster.of([GPU]), StoredBatches(blocks), EPOCH, XIDS)
+    assert (closed.batch_roots, closed.block_ids) == (first.batch.samples_root, [1])
+
+
 def test_to_block__any_batches__are_read_back_whole():
     _, batches = irregular(random.Random(1))
+    alike = [Sample(bytes(31) + bytes([last]), START, 0, 0, 0, 0) for last in (0, 1)]
+    batches += [signed(alike), signed([])]
     block = BatchColumns.from_packed(packed(*batches, received_at_ms=5)).to_block()
     found = list(unpack_batches(BatchColumns.from_block(block).to_packed()))
     assert sorted(one.signed.to_json() for one in found) == sorted(b.to_json() for b in batches)

@@ -12,8 +12,10 @@ from rackstream.clock import ManualClock
 from rackstream.domain.telemetry import shard_jobs
 from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.packed_batches import PackedBatch
+from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import schedule_of
-from rackstream.domain.telemetry.shards import batches_in
+from rackstream.domain.telemetry.shard_close import close_shard
+from rackstream.domain.telemetry.shards import batches_in, split_roots
 from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, NotFound
 from rackstream.oracle.monitoring.metrics import Metrics
 from rackstream.oracle.queries.archivist import Archivist
@@ -131,6 +133,25 @@ async def test_run_once__final_hours__leave_the_database_and_are_still_read(site
     for first, until in ((-5, 180), (-5, 60), (55, 60), (55, 120), (80, 100)):
         expected = [minute for minute in MINUTES if first <= minute < until]
         assert await site.minutes(site.batches, first, until) == expected
+
+
+async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(site):
+    window = START_MS - 300_000, START_MS + HOUR_MS
+    stored = (await site.batches.of_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
+    closed = close_shard(Roster.of(GPUS), stored, EPOCH, ())
+    assert len(closed.block_ids) == 2
+    await site.closed.add(CLUSTER, EPOCH, {SHARD: closed})
+    await site.add(31)
+
+    async def named():
+        roots = await site.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, closed.root)
+        return sorted(split_roots(roots))
+
+    used = sorted(reading(minute).batch.samples_root for minute in MINUTES if minute < 60)
+    assert await named() == used
+    await site.run()
+    assert await site.in_database() == [-2, 118, 150]
+    assert await named() == used
 
 
 async def test_run_once__disputed_hour__it_and_later_ones_stay(site):

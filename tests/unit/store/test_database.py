@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import struct
 import zlib
 from dataclasses import replace
 
 import pytest
+import zstandard
 from alembic import command
 from alembic.autogenerate import compare_metadata
 from alembic.config import Config
@@ -14,6 +16,7 @@ from alembic.migration import MigrationContext
 from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine, make_url, text
 
+from rackstream.domain.telemetry.packed_batches import HEADER, unpack_batches
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch
 from rackstream.domain.telemetry.shards import batches_in
 from rackstream.errors import (
@@ -169,6 +172,31 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
     ]  # fmt: skip
     assert state.sequences.progress(9 * hour_ms) == (4, 9 * hour_ms + 3)
     assert state.sequences.through_ms == 9 * hour_ms + 8
+
+
+async def test_migrate__block_in_one_frame__is_read_whole(url: str) -> None:
+    # One batch with one sample: the sizes, the GPU's id, the header, the sample.
+    header = HEADER.pack(1, 1, b"\x11" * 20, 2, 3, 4, 1, b"r" * 32, b"s" * 65)
+    values = struct.pack("<QHHQH", 5, 7, 6, 2**60, 8)
+    content = struct.pack("<III", 1, 1, 1) + b"g" * 32 + header + bytes(4) + values
+    engine = create_engine(url)
+    with engine.begin() as connection:
+        configuration = Config()
+        configuration.set_main_option("script_location", str(MIGRATIONS))
+        configuration.attributes["connection"] = connection
+        command.upgrade(configuration, "0021")
+        connection.exec_driver_sql(
+            "insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count, data)"
+            " values (1, 17, 5, 5, 1, %s)",
+            (zstandard.compress(content),),
+        )
+    engine.dispose()
+
+    database = Database(url)
+    await database.migrate()
+    stored = await BatchStore(database).of_shards(1, [17], 0, 10)
+    await database.close()
+    assert list(batches_in(stored[17])) == list(unpack_batches(header + b"g" * 32 + values))
 
 
 def test_head__migrations__is_the_newest() -> None:

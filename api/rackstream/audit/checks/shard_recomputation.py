@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from rackstream.archive.files import Archive, shard_name
 from rackstream.domain.signing.codec import address_bytes, to_address, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.telemetry.epochs import epoch_window_ms
 from rackstream.domain.telemetry.figures import Measured
-from rackstream.domain.telemetry.packed_batches import split_batches, unpack_batches
+from rackstream.domain.telemetry.packed_batches import batch_starts, unpack_batches
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.domain.telemetry.sample_tree import counted_samples, shard_roots
@@ -75,7 +76,8 @@ def recompute_file(hour: ShardHour, archive: Archive) -> RecomputedShard:
         raise NotFound(f"the archive has no {name}")
     if not (packed := used_batches(name, content)):
         raise NotFound(f"the archive's {name} does not say which batches were used")
-    return _recompute(hour, map(b"".join, split_batches(packed)), _unpacked)
+    edges = pairwise([*batch_starts(packed), len(packed)])
+    return _recompute(hour, (packed[start:end] for start, end in edges), _unpacked)
 
 
 def _unpacked(packed: bytes) -> SignedBatch:

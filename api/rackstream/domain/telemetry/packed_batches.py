@@ -25,6 +25,8 @@ ROOT_AT: Final = HEADER.size - 65 - 32
 
 _ARRIVAL_AT: Final = ROOT_AT - 1 - 8
 
+_COUNT: Final = Struct("<I")
+
 SAMPLE: Final = Struct("<32sQHHQH")
 """The fields of `Sample`, in their order."""
 
@@ -105,22 +107,23 @@ def pack_batch(signed: SignedBatch, received_at_ms: int) -> bytes:
     return header + b"".join(starmap(SAMPLE.pack, batch.samples))
 
 
-def split_batches(packed: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """The header and the samples of each of the concatenated batches."""
-    at = 0
-    while at < len(packed):
-        middle = at + HEADER.size
-        end = middle + int.from_bytes(packed[at : at + 4], "little") * SAMPLE.size
-        yield packed[at:middle], packed[middle:end]
-        at = end
+def batch_starts(packed: bytes) -> list[int]:
+    """The position of each of the concatenated batches."""
+    starts, at, end = [], 0, len(packed)
+    read_count, header, sample = _COUNT.unpack_from, HEADER.size, SAMPLE.size
+    while at < end:
+        starts.append(at)
+        at += header + read_count(packed, at)[0] * sample
+    return starts
 
 
 def unpack_batches(packed: bytes) -> Iterator[ReceivedBatch]:
     """Decode concatenated batches."""
-    for header, rows in split_batches(packed):
-        _, cluster_id, agent, sequence, through_ms, received_at_ms, source, root, signature = (
-            HEADER.unpack(header)
+    for at in batch_starts(packed):
+        count, cluster_id, agent, sequence, through_ms, received_at_ms, source, root, signature = (
+            HEADER.unpack_from(packed, at)
         )
+        rows = packed[at + HEADER.size : at + HEADER.size + count * SAMPLE.size]
         samples = tuple(map(Sample._make, SAMPLE.iter_unpack(rows)))
         batch = SampleBatch(
             cluster_id, to_address(agent), sequence, through_ms, EnergySource(source), samples

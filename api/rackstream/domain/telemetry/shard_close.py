@@ -1,8 +1,8 @@
 """Closes a shard's epoch: a pure function of its GPUs and batches, computed on arrays.
 
 1. Keep the selected batches' samples of the shard's GPUs, in the epoch and the 300 s before it.
-2. Remove those of GPUs that are not admitted.
-3. Merge the GPUs of each regular node into one (`regular_nodes`).
+2. Merge the GPUs of each regular node into one (`regular_nodes`).
+3. Remove the samples of GPUs that are not admitted.
 4. Order the samples by GPU and time. Of two with the same GPU and time, keep the smaller leaf.
 5. Add up the time that they cover and the energy, as `figures.measure_gpu` does.
 6. Build the tree of `sample_tree`. A batch that is exactly one reading has that reading's root,
@@ -13,30 +13,30 @@ Times are milliseconds since 300 s before the epoch.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
+from rackstream.domain.signing.hash_arrays import keccak256_array
 from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.merkle_forest import merkle_roots
-from rackstream.domain.telemetry.blocks import BatchColumns, Columns
+from rackstream.domain.telemetry.blocks import BatchColumns, Columns, rows_of
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS, Measured
 from rackstream.domain.telemetry.regular_nodes import merge_regular
 from rackstream.domain.telemetry.roster import Roster
-from rackstream.domain.telemetry.samples import Sample, sample_leaf
 from rackstream.domain.telemetry.shards import (
     PERIOD_MS,
     PERIODS,
+    Block,
     ClosedShard,
     Selection,
     StoredBatches,
     split_roots,
 )
-from rackstream.types import Digest, Epoch, GpuId
+from rackstream.types import Epoch, GpuId
 
 # As a row of `Roster`.
 _GPU: Final = np.dtype(
@@ -45,6 +45,14 @@ _GPU: Final = np.dtype(
 _END: Final = LOOKBACK_MS + EPOCH_MS
 _TIME_BITS: Final = _END.bit_length()
 _VALUES: Final = ("busy_bps", "billable_bps", "energy_mj", "xid")
+# As `abi.encode` writes it: each number is at the end of a word.
+_ENCODED_SAMPLE: Final = np.dtype(
+    {
+        "names": ["gpu", "at_ms", *_VALUES],
+        "formats": ["V32", *[">u8"] * 5],
+        "offsets": [0, *range(56, 192, 32)],
+    }
+)
 
 _Integers = NDArray[np.int64]
 
@@ -66,27 +74,31 @@ def close_shard(
         admitted: The GPUs whose samples count; default: all. The others are down.
     """
     table = np.frombuffer(gpus.packed, _GPU)
-    ids: list[GpuId] = table["id"].tolist()
     origin_ms = epoch_window_ms(epoch)[0] - LOOKBACK_MS
-    batches, samples = _joined(columns_of(stored), ids, origin_ms)
-
-    keep = (samples["gpu"] >= 0) & (samples["at"] >= 0) & (samples["at"] < _END)
-    if selection is not None:
-        keep &= selector(selection)(batches)[samples["batch"]]
-    is_used = np.zeros(len(batches["count"]), bool)
-    is_used[samples["batch"][keep]] = True
-    if admitted is not None and ids:
-        keep &= np.array([gpu_id in admitted for gpu_id in ids])[samples["gpu"]]
-    samples, batches["count"], stand_ins = merge_regular(table, batches["count"], samples, keep)
-    samples = _canonical(samples, ids, origin_ms)
+    parts = columns_of(stored)
+    batches = {
+        name: np.concatenate([part.batches[name] for part in parts])
+        for name in ("count", "received_at_ms", "samples_root")
+    }
+    is_chosen = selector(selection)(batches) if selection else np.ones(len(batches["count"]), bool)
+    is_admitted = np.ones(len(table), bool)
+    if admitted is not None:
+        is_admitted[:] = [gpu_id in admitted for gpu_id in table["id"].tolist()]
+    samples, batches["count"], stand_ins = merge_regular(
+        table, is_admitted, parts, is_chosen, range(origin_ms, origin_ms + _END)
+    )
+    is_used = np.zeros(len(is_chosen), bool)
+    is_used[samples["batch"]] = True
+    samples = rows_of(samples, np.flatnonzero(is_admitted.take(samples["gpu"])))
+    samples = _canonical(samples, table["id"], origin_ms)
 
     periods, available_ms = _measure(table, stand_ins, samples, origin_ms, draining_xids)
-    node_roots = _node_roots(table, ids, batches, samples, origin_ms)
+    node_roots = _node_roots(table, batches, samples, origin_ms)
     return ClosedShard(
-        merkle_root(node_roots),
+        merkle_root(node_roots.tolist()),
         periods,
-        b"".join(node_roots),
-        batches["samples_root"][is_used].tobytes(),
+        node_roots.tobytes(),
+        *_used(stored.blocks, parts, is_used),
         available_ms.astype("<u4").tobytes(),
     )
 
@@ -106,28 +118,18 @@ def selector(selection: Selection) -> Callable[[Columns], NDArray[np.bool_]]:
     return is_selected
 
 
-def _joined(
-    parts: Sequence[BatchColumns], ids: Sequence[GpuId], origin_ms: int
-) -> tuple[Columns, Columns]:
-    """All batches and samples. A sample's `gpu` is its row in the roster, or -1."""
-    batches = {
-        name: np.concatenate([part.batches[name] for part in parts])
-        for name in ("count", "received_at_ms", "samples_root")
-    }
-    samples = {name: np.concatenate([part.samples[name] for part in parts]) for name in _VALUES}
-    row_of = {gpu_id: row for row, gpu_id in enumerate(ids)}
-    gpus, known, rows = [], b"", np.empty(0, np.int32)
-    for part in parts:
-        # Consecutive blocks usually have the same GPUs.
-        if (listed := part.gpu_ids.tobytes()) != known:
-            known = listed
-            rows = np.array([row_of.get(gpu_id, -1) for gpu_id in part.gpu_ids.tolist()], np.int32)
-        gpus.append(rows.take(part.samples["gpu"]))
-    samples["gpu"] = np.concatenate(gpus)
-    samples["at"] = np.concatenate([_relative(part.samples["at_ms"], origin_ms) for part in parts])
-    counts = batches["count"]
-    samples["batch"] = np.repeat(np.arange(len(counts)), counts)
-    return batches, samples
+def _used(
+    blocks: Sequence[Block], parts: Sequence[BatchColumns], is_used: NDArray[np.bool_]
+) -> tuple[bytes, list[int]]:
+    """The `batch_roots` and `block_ids` of a `ClosedShard`."""
+    roots, block_ids = [], []
+    of_parts = np.split(is_used, np.cumsum([len(part) for part in parts[:-1]], dtype=np.intp))
+    for block, part, own in zip([*blocks, None], parts, of_parts, strict=True):
+        if block is not None and block.id is not None and own.all():
+            block_ids.append(block.id)
+        else:
+            roots.append(part.batches["samples_root"].compress(own).tobytes())
+    return b"".join(roots), block_ids
 
 
 def _relative(times_ms: NDArray[np.uint64], origin_ms: int) -> NDArray[np.int32]:
@@ -145,7 +147,7 @@ def _key(number: NDArray[Any], at: NDArray[Any]) -> _Integers:
     return key
 
 
-def _canonical(samples: Columns, ids: Sequence[GpuId], origin_ms: int) -> Columns:
+def _canonical(samples: Columns, ids: NDArray[np.void], origin_ms: int) -> Columns:
     # Batches are nearly always in order of time, and then a radix sort by GPU is enough.
     order = np.argsort(samples["gpu"].astype(np.uint16), kind="stable")
     key = _key(samples["gpu"], samples["at"]).take(order)
@@ -154,21 +156,22 @@ def _canonical(samples: Columns, ids: Sequence[GpuId], origin_ms: int) -> Column
         order, key = order[by_key], key[by_key]
         repeats = key[1:] == key[:-1]
         rivals = np.flatnonzero(np.append(repeats, False) | np.append(False, repeats))
-        leaves = _leaves(samples, order[rivals], ids, origin_ms)
-        ranked = sorted(zip(key[rivals].tolist(), leaves, order[rivals].tolist(), strict=True))
-        order[rivals] = [position for _, _, position in ranked]
+        leaves = _leaves(samples, order[rivals], ids, origin_ms).view("S32")
+        order[rivals] = order[rivals[np.lexsort((leaves, key[rivals]))]]
         order = order[np.append(True, ~repeats)]
-    return {name: column.take(order) for name, column in samples.items()}
+    return rows_of(samples, order)
 
 
 def _leaves(
-    samples: Columns, positions: NDArray[Any], ids: Sequence[GpuId], origin_ms: int
-) -> list[Digest]:
-    columns = (samples[name][positions].tolist() for name in ("gpu", "at", *_VALUES))
-    return [
-        sample_leaf(Sample(ids[gpu], origin_ms + at, busy, billable, energy, xid))
-        for gpu, at, busy, billable, energy, xid in zip(*columns, strict=True)
-    ]
+    samples: Columns, positions: NDArray[Any], ids: NDArray[np.void], origin_ms: int
+) -> NDArray[np.void]:
+    """The `sample_leaf` of each of these samples."""
+    encoded = np.zeros(len(positions), _ENCODED_SAMPLE)
+    encoded["gpu"] = ids[samples["gpu"][positions]]
+    encoded["at_ms"] = samples["at"][positions].astype(np.int64) + origin_ms
+    for name in _VALUES:
+        encoded[name] = samples[name][positions]
+    return keccak256_array(keccak256_array(encoded.view(f"V{encoded.itemsize}")))
 
 
 def _measure(
@@ -236,8 +239,8 @@ def _sums(index: NDArray[Any], values: NDArray[Any], size: int) -> _Integers:
 
 
 def _node_roots(
-    table: NDArray[Any], ids: Sequence[GpuId], batches: Columns, samples: Columns, origin_ms: int
-) -> list[Digest]:
+    table: NDArray[Any], batches: Columns, samples: Columns, origin_ms: int
+) -> NDArray[np.void]:
     agents = table["agent"]
     node_of = np.cumsum(np.append(False, agents[1:] != agents[:-1]))
     reading = _key(node_of.take(samples["gpu"]), samples["at"])
@@ -253,13 +256,9 @@ def _node_roots(
     is_whole &= ~np.isin(reading_of, keys[claims > 1])
 
     loose = np.flatnonzero(~is_whole.take(batch))
-    leaves: defaultdict[int, list[Digest]] = defaultdict(list)
-    for key, leaf in zip(
-        reading[loose].tolist(), _leaves(samples, loose, ids, origin_ms), strict=True
-    ):
-        leaves[key].append(leaf)
-    hashed = np.frombuffer(b"".join(map(merkle_root, leaves.values())), "V32")
-    readings = np.append(reading_of[is_whole], np.array(list(leaves), np.int64))
+    keys, numbers = np.unique(reading[loose], return_inverse=True)
+    hashed = merkle_roots(numbers, _leaves(samples, loose, table["id"], origin_ms))
+    readings = np.append(reading_of[is_whole], keys)
     return merkle_roots(
-        readings >> _TIME_BITS, np.append(batches["samples_root"][is_whole], hashed)
+        readings >> _TIME_BITS, np.append(batches["samples_root"].compress(is_whole), hashed)
     )

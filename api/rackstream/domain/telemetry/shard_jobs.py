@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from rackstream.domain.telemetry.packed_batches import json_lines, unpack_batches
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.samples import Sample
-from rackstream.domain.telemetry.shards import ClosedShard, Selection, StoredBatches
+from rackstream.domain.telemetry.shards import Block, ClosedShard, Selection, StoredBatches
 from rackstream.types import Epoch, GpuId
 
 
@@ -27,7 +27,7 @@ def close_shards(
     ]
 
 
-def to_blocks(shards: Sequence[bytes]) -> list[bytes]:
+def to_blocks(shards: Sequence[bytes]) -> list[Block]:
     """A block for each shard's packed batches."""
     from rackstream.domain.telemetry.blocks import BatchColumns
 

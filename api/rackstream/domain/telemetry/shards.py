@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.domain.signing.codec import parse_digest, parse_uint
 from rackstream.domain.telemetry.figures import Measured
@@ -20,12 +20,27 @@ PERIODS: Final = 12
 """In an epoch."""
 
 
+class Block(NamedTuple):
+    """Many batches, compressed; `blocks` describes the parts.
+
+    Attributes:
+        signatures: Empty if the block was read for a close, which does not need them.
+        id: Its row, if it is in the database.
+    """
+
+    gpu_ids: bytes
+    roots: bytes
+    samples: bytes
+    signatures: bytes
+    id: int | None = None
+
+
 @dataclass(frozen=True, slots=True)
 class StoredBatches:
     """Batches as they are stored: in `blocks`, and `packed` one after the other. They may repeat,
     and may have samples of other times and GPUs."""
 
-    blocks: Sequence[bytes] = ()
+    blocks: Sequence[Block] = ()
     packed: bytes = b""
 
 
@@ -49,6 +64,7 @@ class ClosedShard:
         node_roots: The roots of its nodes that have samples, concatenated.
         batch_roots: The samples' roots of the batches that were used, concatenated. As a
             `Selection`, they give the same result later, whatever else has arrived by then.
+        block_ids: Stored blocks of which all batches were used. `batch_roots` omits these.
         available_ms: For each GPU in the roster's order, a little-endian uint32.
         proof_ids: In an attested cluster, the proofs that decided which GPUs count, concatenated.
     """
@@ -57,6 +73,7 @@ class ClosedShard:
     periods: Sequence[Measured]
     node_roots: bytes
     batch_roots: bytes
+    block_ids: Sequence[int]
     available_ms: bytes
     proof_ids: bytes = b""
 

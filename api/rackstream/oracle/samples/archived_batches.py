@@ -12,7 +12,7 @@ from rackstream.archive.files import Archive, shard_name
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS
-from rackstream.domain.telemetry.shards import StoredBatches
+from rackstream.domain.telemetry.shards import Block, StoredBatches
 from rackstream.errors import ArchiveUnavailable, NotFound
 from rackstream.store.database import Database
 from rackstream.store.samples.batches import BatchStore
@@ -41,9 +41,15 @@ class ArchivedBatches(BatchStore):
         self._on_failure = on_failure
 
     async def of_shards(
-        self, cluster_id: ClusterId, shards: Collection[int], from_ms: int, until_ms: int
+        self,
+        cluster_id: ClusterId,
+        shards: Collection[int],
+        from_ms: int,
+        until_ms: int,
+        *,
+        signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        found = await super().of_shards(cluster_id, shards, from_ms, until_ms)
+        found = await super().of_shards(cluster_id, shards, from_ms, until_ms, signed=signed)
 
         async def add(file: ArchivedShard) -> None:
             block = await self._block(cluster_id, file)
@@ -81,7 +87,7 @@ class ArchivedBatches(BatchStore):
             )
         return files
 
-    async def _block(self, cluster_id: ClusterId, file: ArchivedShard) -> bytes:
+    async def _block(self, cluster_id: ClusterId, file: ArchivedShard) -> Block:
         name = shard_name(cluster_id, file.epoch, file.shard)
         try:
             if self._archive is None:

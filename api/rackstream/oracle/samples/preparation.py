@@ -20,7 +20,7 @@ from rackstream.domain.telemetry import shard_jobs
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_end
 from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.domain.telemetry.rules import RuleSchedule
-from rackstream.domain.telemetry.shards import PERIOD_MS
+from rackstream.domain.telemetry.shards import PERIOD_MS, Block
 from rackstream.errors import GpuSetUnknown
 from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.samples.epoch_batches import EpochBatches
@@ -102,11 +102,12 @@ class Preparation:
             while not self._is_due(cluster_id) and (period_ms := await oldest()) is not None:
                 for shards in jobs_of(range(SHARDS), gpus):
                     if not self._is_due(cluster_id):
-                        to_blocks = partial(self._to_blocks, gpus)
-                        await self._store.fold(cluster_id, shards, period_ms, since_ms, to_blocks)
+                        await self._store.fold(
+                            cluster_id, shards, period_ms, since_ms, self._to_blocks
+                        )
 
-    async def _to_blocks(self, gpus: int, packed: Sequence[bytes]) -> Sequence[bytes]:
-        return await self._workers.run(gpus, shard_jobs.to_blocks, packed)
+    async def _to_blocks(self, packed: Sequence[bytes]) -> Sequence[Block]:
+        return await self._workers.run_on_arrays(shard_jobs.to_blocks, packed)
 
     def _is_due(self, cluster_id: ClusterId) -> bool:
         epoch = self._watch.snapshot.next_epochs.get(cluster_id)

@@ -16,6 +16,7 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Final, NamedTuple
 
 from rackstream.concurrency import map_concurrently
@@ -168,13 +169,14 @@ class ShardCloser:
 
         async def close(shards: Sequence[int]) -> dict[int, ShardSums]:
             admissions = [await self._admit(hour, shard, selections[shard]) for shard in shards]
-            loaded = zip(shards, await self._load(hour, shards), admissions, strict=True)
+            found = await self._load(hour, shards, signed=False)
+            loaded = zip(shards, found, admissions, strict=True)
             work = [
                 (hour.gpus.shard(shard), stored, selections[shard], it.admitted if it else None)
                 for shard, stored, it in loaded
             ]
-            results = await self._workers.run(
-                len(hour.gpus), shard_jobs.close_shards, work, hour.epoch, xids
+            results = await self._workers.run_on_arrays(
+                shard_jobs.close_shards, work, hour.epoch, xids
             )
             closed = {
                 shard: replace(result, proof_ids=b"".join(sorted(it.proof_ids if it else ())))
@@ -183,19 +185,22 @@ class ShardCloser:
             await self._store.add(hour.cluster_id, hour.epoch, closed)
             return {shard: ShardSums(it.root, it.periods) for shard, it in closed.items()}
 
-        # One more than there are processes, so that loading and computing overlap.
+        # More than there are threads, so that loading and computing overlap.
         done = await map_concurrently(
             close, jobs_of(sorted(selections), len(hour.gpus)), PROCESSES + 1
         )
         return {shard: sums for job in done for shard, sums in job.items()}
 
-    async def _load(self, hour: _Hour, shards: Sequence[int]) -> list[StoredBatches]:
+    async def _load(
+        self, hour: _Hour, shards: Sequence[int], *, signed: bool = True
+    ) -> list[StoredBatches]:
         start_ms, end_ms = epoch_window_ms(hour.epoch)
         from_ms = start_ms - LOOKBACK_MS
-        found = await self._batches.of_shards(hour.cluster_id, shards, from_ms, end_ms)
+        read = partial(self._batches.of_shards, hour.cluster_id, signed=signed)
+        found = await read(shards, from_ms, end_ms)
         for shard in shards:
             if former := hour.former_shards.get(shard):
-                earlier = await self._batches.of_shards(hour.cluster_id, former, from_ms, start_ms)
+                earlier = await read(former, from_ms, start_ms)
                 parts = [*earlier.values(), found[shard]]
                 found[shard] = StoredBatches(
                     [block for part in parts for block in part.blocks],

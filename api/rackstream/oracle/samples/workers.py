@@ -1,4 +1,8 @@
-"""Runs computations outside the event loop: small ones in a thread, large ones in processes."""
+"""Runs computations outside the event loop: small ones in a thread, large ones in processes.
+
+Work on arrays runs in threads at any size. It releases the interpreter's lock, and its input would
+take longer to copy to a process than to compute.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +13,19 @@ import os
 import signal
 import threading
 from collections.abc import Callable
-from concurrent.futures import BrokenExecutor, Executor
+from concurrent.futures import BrokenExecutor, Executor, ThreadPoolExecutor
 from typing import Final, TypeVar, TypeVarTuple
 
 from rackstream.errors import Unavailable
 
 LARGE_GPUS: Final = 4_096
-"""A cluster with more GPUs is *large*: it is computed in processes, and its batches are folded into
+"""A cluster with more GPUs is *large*: it is served by processes, and its batches are folded into
 blocks. One job has about this many GPUs, or one shard."""
 
 PROCESSES: Final = min(os.cpu_count() or 1, 8)
+
+# One core is left to the event loop and the database. More threads would wait for each other.
+_THREADS: Final = max(min(PROCESSES - 1, 3), 1)
 
 _Arguments = TypeVarTuple("_Arguments")
 _Result = TypeVar("_Result")
@@ -29,6 +36,13 @@ class Workers:
 
     def __init__(self) -> None:
         self._pool: Executor | None = None
+        self._threads = ThreadPoolExecutor(_THREADS, "arrays", initializer=_keep_freed_memory)
+
+    async def run_on_arrays(
+        self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
+    ) -> _Result:
+        """Call a pure function that has no loop over samples in Python."""
+        return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def run(
         self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
@@ -42,7 +56,6 @@ class Workers:
         if self._pool is None:
             from concurrent.futures import ProcessPoolExecutor
 
-            _keep_freed_memory()
             context = multiprocessing.get_context("spawn")
             self._pool = ProcessPoolExecutor(PROCESSES, context, initializer=_prepare)
         pool = self._pool

@@ -12,13 +12,14 @@ import zlib
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any, Final, LiteralString
 
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.packed_batches import ROOT_AT, pack_batch
 from rackstream.domain.telemetry.samples import parse_batch
 from rackstream.domain.telemetry.sequences import MEMORY_MS, RUN_BYTES, Progress, Sequences
-from rackstream.domain.telemetry.shards import PERIOD_MS, StoredBatches
+from rackstream.domain.telemetry.shards import PERIOD_MS, Block, StoredBatches
 from rackstream.store.database import Database
 from rackstream.store.driver import driver, fetch
 from rackstream.types import Address, ClusterId, Digest
@@ -43,15 +44,24 @@ select id, cluster_id, received_at_ms, substring(packed from %(root_at)s for 32)
 where cluster_id = any(%(clusters)s::bigint[]) and
 """
 
+# Blocks of a shard usually have the same GPUs. Only the first with a digest brings their ids.
 _OF_SHARDS: Final = f"""
-select shard::int, 'block', data, last_at_ms from blocks
-where cluster_id = %(cluster)s and shard = any(%(shards)s::int[]) and {_OVERLAPS}
+select shard::int, 'block', last_at_ms, samples, gpus_digest,
+    case when row_number() over (partition by gpus_digest) = 1 then gpu_ids end,
+    roots, case when %(signed)s then signatures else '' end, id
+from blocks where cluster_id = %(cluster)s and shard = any(%(shards)s::int[]) and {_OVERLAPS}
 union all
 select get_byte(agent, 0), case when body is null then 'packed' else 'json' end,
-    coalesce(string_agg(packed, ''), body), min(received_at_ms) from batches
+    min(received_at_ms), coalesce(string_agg(packed, ''), body), null, null, null, null, null
+from batches
 where cluster_id = %(cluster)s and get_byte(agent, 0) = any(%(shards)s::int[]) and {_OVERLAPS}
 group by 1, body
 """  # noqa: S608
+
+INSERT_BLOCK: Final = """
+insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count, gpu_ids, roots,
+    samples, signatures) values (%s, %s, %s, %s, %s, %b, %b, %b, %b)
+"""
 
 _COUNTS: Final = f"""
 select shard, sum(sample_count)::bigint from (
@@ -139,19 +149,29 @@ class BatchStore:
         return b"".join(packed_row(*row) for row in rows)
 
     async def of_shards(
-        self, cluster_id: ClusterId, shards: Collection[int], from_ms: int, until_ms: int
+        self,
+        cluster_id: ClusterId,
+        shards: Collection[int],
+        from_ms: int,
+        until_ms: int,
+        *,
+        signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        """The batches that overlap a window, and maybe others, by the shard of their agent."""
+        """The batches that overlap a window, and maybe others, by the shard of their agent. Unless
+        `signed`, blocks come without signatures."""
         rows = await self._window(
-            _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards)
+            _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )
-        blocks: defaultdict[int, list[bytes]] = defaultdict(list)
+        gpu_ids = {digest: ids for _, _, _, _, digest, ids, *_ in rows if ids is not None}
+        blocks: defaultdict[int, list[Block]] = defaultdict(list)
         packed: defaultdict[int, list[bytes]] = defaultdict(list)
-        for shard, kind, data, at_ms in sorted(rows, key=lambda row: row[3]):
-            if kind == "json":
+        for shard, kind, at_ms, data, digest, _, roots, *rest in sorted(rows, key=itemgetter(2)):
+            if kind == "block":
+                blocks[shard].append(Block(gpu_ids[digest], roots, data, *rest))
+            elif kind == "json":
                 packed[shard].append(await asyncio.to_thread(packed_row, None, data, at_ms))
             else:
-                (blocks if kind == "block" else packed)[shard].append(data)
+                packed[shard].append(data)
         return {shard: StoredBatches(blocks[shard], b"".join(packed[shard])) for shard in shards}
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
@@ -227,7 +247,7 @@ class BatchStore:
         shards: Collection[int],
         period_ms: int,
         since_ms: int,
-        to_blocks: Callable[[Sequence[bytes]], Awaitable[Sequence[bytes]]],
+        to_blocks: Callable[[Sequence[bytes]], Awaitable[Sequence[Block]]],
     ) -> None:
         """Replace the rows whose last sample is in the period that starts at `period_ms` by a block
         for each shard. Rows with samples before `since_ms` stay."""
@@ -237,9 +257,11 @@ class BatchStore:
             taken = await fetch(connection, _TAKE, values | window)
             blocks = await to_blocks([row[-1] for row in taken])
             await connection.cursor().executemany(
-                "insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count,"
-                " data) values (%s, %s, %s, %s, %s, %b)",
-                [(cluster_id, *row[:-1], block) for row, block in zip(taken, blocks, strict=True)],
+                INSERT_BLOCK,
+                [
+                    (cluster_id, *row[:-1], it.gpu_ids, it.roots, it.samples, it.signatures)
+                    for row, it in zip(taken, blocks, strict=True)
+                ],
             )
 
     async def _window(

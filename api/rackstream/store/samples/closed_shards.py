@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Literal
+from typing import Final, Literal
 
-from sqlalchemy import select
+from sqlalchemy import LargeBinary, literal_column, select
 from sqlalchemy.dialects.postgresql import insert
 
 from rackstream.domain.telemetry.figures import Measured
@@ -16,7 +16,13 @@ from rackstream.store.tables import closed_shards, epoch_sums
 from rackstream.types import ClusterId, Digest, Epoch
 
 Part = Literal["node_roots", "batch_roots", "available_ms", "proof_ids"]
-"""A stored attribute of `ClosedShard`."""
+"""A stored attribute of `ClosedShard`. `batch_roots` includes those of its `block_ids`."""
+
+BATCH_ROOTS: Final = """(
+    select coalesce(string_agg(roots, '' order by last_at_ms, id), '') from blocks
+    where id = any(closed_shards.block_ids)
+) || closed_shards.batch_roots"""
+"""The roots of all batches that a row of `closed_shards` used."""
 
 
 class ClosedShardStore:
@@ -32,9 +38,11 @@ class ClosedShardStore:
         async with driver(self._database.writing()) as connection:
             await connection.cursor().executemany(
                 "insert into closed_shards (cluster_id, epoch, shard, root, node_roots,"
-                " batch_roots, available_ms, proof_ids) values (%s, %s, %s, %b, %b, %b, %b, %b)"
+                " batch_roots, block_ids, available_ms, proof_ids)"
+                " values (%s, %s, %s, %b, %b, %b, %s::bigint[], %b, %b)"
                 " on conflict on constraint pk_closed_shards do update"
-                " set batch_roots = excluded.batch_roots, proof_ids = excluded.proof_ids"
+                " set batch_roots = excluded.batch_roots, block_ids = excluded.block_ids,"
+                " proof_ids = excluded.proof_ids"
                 " where closed_shards.proof_ids <> excluded.proof_ids",
                 [
                     (
@@ -44,6 +52,7 @@ class ClosedShardStore:
                         it.root,
                         it.node_roots,
                         it.batch_roots,
+                        list(it.block_ids),
                         it.available_ms,
                         it.proof_ids,
                     )
@@ -56,7 +65,8 @@ class ClosedShardStore:
     ) -> bytes | None:
         """An attribute of the shard with this root; None if it was not closed here."""
         columns = closed_shards.c
-        query = select(columns[name]).where(
+        value = literal_column(BATCH_ROOTS, LargeBinary) if name == "batch_roots" else columns[name]
+        query = select(value).where(
             columns.cluster_id == cluster_id,
             columns.epoch == epoch,
             columns.shard == shard,

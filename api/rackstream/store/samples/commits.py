@@ -17,7 +17,7 @@ from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.telemetry.packed_batches import PackedBatch, ReceivedBatch, unpack_batches
 from rackstream.domain.telemetry.samples import SampleBatch
 from rackstream.domain.telemetry.sequences import Sequences
-from rackstream.domain.telemetry.shards import PERIOD_MS
+from rackstream.domain.telemetry.shards import PERIOD_MS, Block
 from rackstream.store.connection import WatchedConnection
 from rackstream.store.database import Database
 from rackstream.store.driver import driver, fetch
@@ -65,7 +65,8 @@ order by position
 """
 
 _BLOCKS: Final = """
-select data from blocks where cluster_id = %(cluster)s and shard = %(shard)s
+select gpu_ids, roots, samples, signatures from blocks
+where cluster_id = %(cluster)s and shard = %(shard)s
     and last_at_ms >= %(from)s and last_at_ms < %(until)s
 """
 
@@ -130,8 +131,8 @@ class Commit:
                 "from": period,
                 "until": period + PERIOD_MS,
             }
-            for (block,) in await fetch(self._connection, _BLOCKS, place):
-                packed.append(await asyncio.to_thread(_in_block, block, numbers))
+            for parts in await fetch(self._connection, _BLOCKS, place):
+                packed.append(await asyncio.to_thread(_in_block, Block(*parts), numbers))
         return list(unpack_batches(b"".join(packed)))
 
     def add(self, batch: PackedBatch, received_at_ms: int) -> None:
@@ -209,7 +210,7 @@ def _transposed(rows: Collection[Sequence[object]]) -> list[list[object]]:
     return [list(column) for column in zip(*rows, strict=True)]
 
 
-def _in_block(block: bytes, wanted: Collection[tuple[bytes, int]]) -> bytes:
+def _in_block(block: Block, wanted: Collection[tuple[bytes, int]]) -> bytes:
     # Imported here because numpy takes a tenth of a second, and small clusters have no blocks.
     from rackstream.domain.telemetry.blocks import BatchColumns
 

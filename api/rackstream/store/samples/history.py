@@ -10,11 +10,13 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-from rackstream.domain.telemetry.epochs import epoch_window_ms
+from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS
 from rackstream.errors import Conflict
 from rackstream.store.database import Database
 from rackstream.store.driver import driver, fetch
+from rackstream.store.samples.batches import MAX_SPAN_MS
+from rackstream.store.samples.closed_shards import BATCH_ROOTS
 from rackstream.types import ClusterId, Epoch
 
 _REMOVABLE: Final = """
@@ -28,6 +30,14 @@ select shard, sum(sample_count)::bigint from (
     union all
     select get_byte(agent, 0), sample_count from batches where {_REMOVABLE}
 ) found group by shard
+"""  # noqa: S608
+
+# Closed shards name the blocks that they used. Before one goes, they take over its roots.
+_KEEP_ROOTS: Final = f"""
+update closed_shards set batch_roots = {BATCH_ROOTS}, block_ids = '{{}}'
+where cluster_id = %(cluster)s and epoch between %(earliest)s and %(epoch)s and block_ids && array(
+    select id from blocks where {_REMOVABLE} and shard = %(shard)s
+)
 """  # noqa: S608
 
 _DROP: Final = f"""
@@ -99,6 +109,8 @@ class HistoryStore:
         read for the file. Raises Conflict, and changes nothing, if another batch has arrived."""
         values = self._values(cluster_id, file.epoch) | {"shard": file.shard}
         async with driver(self._database.writing()) as connection:
+            earliest = file.epoch - MAX_SPAN_MS // EPOCH_MS - 1
+            await connection.execute(_KEEP_ROOTS, values | {"earliest": earliest})
             ((dropped,),) = await fetch(connection, _DROP, values)
             if dropped != removable:
                 raise Conflict(

@@ -1,0 +1,50 @@
+"""keccak256 of many messages of one size. A million GPUs have eight million inner nodes an hour."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+from rackstream.domain.signing.hashing import keccak256_each
+
+MIN_VECTORISED: Final = 256
+"""Fewer messages are hashed one by one, so that small clusters never load the compiler."""
+
+_RATE: Final = 17
+"""Words that a permutation absorbs."""
+
+# Their states fit the second cache.
+_AT_ONCE: Final = 1_000
+
+
+def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
+    """The hash of each item's bytes. The items' size must be a multiple of 8."""
+    messages = np.ascontiguousarray(messages)
+    if len(messages) < MIN_VECTORISED:
+        hashes = keccak256_each(messages.view(f"V{messages.itemsize}").tolist())
+        return np.frombuffer(b"".join(hashes), "V32")
+    words = messages.view("<u8").reshape(len(messages), -1)
+    digests = np.empty((len(words), 4), "<u8")
+    for at in range(0, len(words), _AT_ONCE):
+        digests[at : at + _AT_ONCE] = _sponge(words[at : at + _AT_ONCE].T).T
+    return digests.view("V32").ravel()
+
+
+def _sponge(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
+    """The hash of each column."""
+    from rackstream.domain.signing.keccak_lanes import LANES, WIDTH, permute
+
+    count = words.shape[1]
+    states = np.zeros((LANES, count + -count % WIDTH), np.uint64)
+    while len(words) >= _RATE:
+        states[:_RATE, :count] ^= words[:_RATE]
+        permute(states)
+        words = words[_RATE:]
+    states[: len(words), :count] ^= words
+    # The padding of Keccak, not that of SHA-3.
+    states[len(words)] ^= np.uint64(1)
+    states[_RATE - 1] ^= np.uint64(2**63)
+    permute(states)
+    return states[:4, :count]

@@ -1,0 +1,72 @@
+"""A block's parts as columns, and closed shards that name the blocks they used.
+
+Revision: 0022
+"""
+
+from __future__ import annotations
+
+import struct
+from io import BytesIO
+
+import sqlalchemy as sa
+import zstandard
+from alembic import op
+
+revision = "0022"
+down_revision = "0021"
+branch_labels = None
+depends_on = None
+
+_PARTS = ("gpu_ids", "roots", "samples", "signatures")
+
+
+def upgrade() -> None:
+    for name in _PARTS:
+        op.add_column("blocks", sa.Column(name, sa.LargeBinary))
+        # They are compressed already, or hashes. PostgreSQL would spend time on trying.
+        op.execute(f"alter table blocks alter {name} set storage external")
+    connection = op.get_bind()
+    read = sa.text("select data from blocks where id = :id")
+    write = sa.text(
+        "update blocks set gpu_ids = :gpu_ids, roots = :roots, samples = :samples,"
+        " signatures = :signatures where id = :id"
+    )
+    for block_id in connection.scalars(sa.text("select id from blocks")).all():
+        data = connection.execute(read, {"id": block_id}).scalar_one()
+        connection.execute(write, {"id": block_id, **_parts(data)})
+    op.drop_column("blocks", "data")
+    for name in _PARTS:
+        op.alter_column("blocks", name, nullable=False)
+    digest = sa.Computed("sha256(gpu_ids)", persisted=True)
+    op.add_column("blocks", sa.Column("gpus_digest", sa.LargeBinary, digest))
+    op.add_column(
+        "closed_shards",
+        sa.Column("block_ids", sa.ARRAY(sa.BigInteger), nullable=False, server_default="{}"),
+    )
+
+
+def _parts(data: bytes) -> dict[str, bytes]:
+    """`data` is one frame: three sizes, the GPUs' ids, the batches' columns, and the samples'."""
+    content = BytesIO(zstandard.decompress(data))
+    batches, _, gpus = struct.unpack("<III", content.read(12))
+    gpu_ids = content.read(32 * gpus)
+    counts, before, arrivals, sources, roots, signatures = (
+        content.read(size * batches) for size in (4, 4 + 20 + 8 + 8, 8, 1, 32, 65)
+    )
+    compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
+    return {
+        "gpu_ids": gpu_ids,
+        "roots": roots,
+        "samples": compress(counts + arrivals + content.read()),
+        "signatures": compress(before + sources + signatures),
+    }
+
+
+def downgrade() -> None:
+    """Fails if there are blocks, which earlier revisions cannot read."""
+    if op.get_bind().scalar(sa.text("select exists (select from blocks)")):
+        raise RuntimeError("earlier releases cannot read the batches in table blocks")
+    op.drop_column("closed_shards", "block_ids")
+    for name in ("gpus_digest", *_PARTS):
+        op.drop_column("blocks", name)
+    op.add_column("blocks", sa.Column("data", sa.LargeBinary, nullable=False))
