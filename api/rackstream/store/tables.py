@@ -139,7 +139,7 @@ gpu_sets: Final = Table(
 batches: Final = Table(
     "batches",
     metadata,
-    # The order of arrival, also within a millisecond.
+    # For one agent, the order of arrival, also within a millisecond.
     Column("position", BigInteger, Identity(always=True), nullable=False),
     Column("id", LargeBinary, primary_key=True),
     Column("cluster_id", BigInteger, nullable=False),

@@ -61,6 +61,9 @@ class Site:
             records += own
             node = Node(signer, sorted(gpu.gpu_id for gpu in own))
             self.shards[address_bytes(signer.address)[0]].append(node)
+        # As folding orders them.
+        for nodes in self.shards.values():
+            nodes.sort(key=lambda node: address_bytes(node.signer.address))
         self.gpus = GpuSet(CLUSTER, records)
         self.probed_shard = min(self.shards)
 

@@ -190,8 +190,8 @@ def _by_byte(column: NDArray[Any]) -> NDArray[np.uint8]:
 
 def _by_value(stored: NDArray[Any]) -> NDArray[Any]:
     """The inverse of `_by_byte`."""
+    planes = stored.view(np.uint8).reshape(stored.itemsize, -1)
     values = np.zeros((len(stored), stored.itemsize), np.uint8)
-    for position, plane in enumerate(stored.view(np.uint8).reshape(stored.itemsize, -1)):
-        if plane.any():
-            values[:, position] = plane
+    for position in np.flatnonzero(planes.max(axis=1, initial=0)).tolist():
+        values[:, position] = planes[position]
     return values.view(stored.dtype).ravel()

@@ -102,12 +102,13 @@ class _Part(NamedTuple):
 
     @classmethod
     def all_of(cls, parts: Sequence[BatchColumns], ids: NDArray[np.void]) -> Iterator[_Part]:
-        row_of = {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
-        known, rows, start = b"", np.empty(0, np.int32), 0
+        # A block usually has the GPUs of the roster, or else those of the block before.
+        known, rows, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), 0
+        row_of: dict[bytes, int] = {}
         for part in parts:
-            # Consecutive blocks usually have the same GPUs.
             if (listed := part.gpu_ids.tobytes()) != known:
                 known = listed
+                row_of = row_of or {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
                 rows = np.array([row_of.get(it, -1) for it in part.gpu_ids.tolist()], np.int32)
             yield cls(part, slice(start, start + len(part)), rows)
             start += len(part)

@@ -123,7 +123,7 @@ class BatchStore:
     async def with_samples(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
-        """The rows that overlap a window, in order of arrival."""
+        """The rows that overlap a window, each agent's in order of arrival."""
         query = _LISTED + _OVERLAPS + "order by position"
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
         return [ListedBatch(*row) for row in rows]

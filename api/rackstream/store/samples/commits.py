@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Final
 
 from rackstream.domain.signing.codec import address_bytes
@@ -165,7 +166,8 @@ class Commit:
             return
         async with self._connection.cursor().copy(_COPY) as copy:
             copy.set_types(_COPY_TYPES.split())
-            for row in self._rows:
+            # By shard: folding and the close read shard after shard, and find the pages cached.
+            for row in sorted(self._rows, key=itemgetter(2)):
                 await copy.write_row(row)
         rows = []
         for key in self._changed:
