@@ -120,8 +120,13 @@ class _Connection(asyncio.Protocol):
 
     def send(self, request: bytes) -> Response:
         self._response, self._head_bytes = Response(self), 0
-        self.transport.write(request)
+        # Requests that are written in a row wake the server once, which halves their cost.
+        asyncio.get_running_loop().call_soon(self._write, request, self._response)
         return self._response
+
+    def _write(self, request: bytes, response: Response) -> None:
+        if response is self._response and not self.transport.is_closing():
+            self.transport.write(request)
 
     def resume(self) -> None:
         if not self.transport.is_closing():

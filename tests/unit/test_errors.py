@@ -103,8 +103,7 @@ async def by_peer(url: str) -> None:
 async def by_upstream(url: str) -> None:
     upstreams = Upstreams(connect_seconds=5, first_byte_seconds=5, idle_seconds=5)
     try:
-        async with upstreams.post(Upstream(url, 1), "/v1/completions", b"{}", is_stream=True):
-            pass
+        (await upstreams.post(Upstream(url, 1), "/v1/completions", b"{}", is_stream=True)).close()
     finally:
         await upstreams.close()
 

@@ -98,7 +98,7 @@ def test_max_tokens__no_limit_named__fits_beside_the_prompt(
     counted: int | None, tokens: int, sent: int | None
 ) -> None:
     one = replace(asked(), counted_input=counted)
-    one = replace(one, prompt=replace(one.prompt, ids=counted or 0))
+    one = replace(one, prompt=one.prompt._replace(ids=counted or 0))
     assert AnswerLength.of(one, None, CONTEXT).max_tokens(one, tokens, CONTEXT) == sent
 
 

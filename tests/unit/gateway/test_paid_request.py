@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from types import SimpleNamespace
 from typing import Any
 
@@ -38,10 +36,8 @@ class Payment:
 class Hanging:
     """Model servers that accept requests and never answer."""
 
-    @asynccontextmanager
-    async def post(self, *_: object, **__: object) -> AsyncIterator[None]:
+    async def post(self, *_: object, **__: object) -> None:
         await asyncio.Event().wait()
-        yield
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -55,14 +55,11 @@ class Customer:
     async def asks(self, cached_price: int | None = None, **fields: Any) -> StreamedAnswer:
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": PROMPT}]}
         request = InferenceRequest.parse(Endpoint.CHAT, json.dumps(body | fields).encode())
-        stack = AsyncExitStack()
-        answer = await stack.enter_async_context(
-            self.upstreams.post(
-                self.upstream,
-                request.endpoint,
-                request.for_upstream("m", max_tokens=100, is_counted=False),
-                is_stream=True,
-            )
+        answer = await self.upstreams.post(
+            self.upstream,
+            request.endpoint,
+            request.for_upstream("m", max_tokens=100, is_counted=False),
+            is_stream=True,
         )
         meter = Meter(request.prompt, request.max_usage(100), None)
         nothing = Digest(bytes(32))
@@ -71,7 +68,7 @@ class Customer:
             Price(1, 1), 0, 0,
         )  # fmt: skip
         return StreamedAnswer(
-            stack, answer, meter, cast(RequestPayment, self.payment), receipt,
+            answer, meter, cast(RequestPayment, self.payment), receipt,
             request.answer_format(receipt.id, 0), Metrics(), SystemClock(),
             cached_price=cached_price,
         )  # fmt: skip

@@ -47,10 +47,11 @@ async def test_post__error__is_the_request_s_only_if_it_repeats_after_a_probe(
 
     async with serving(answer) as (upstreams, server):
         with nullcontext() if error is None else pytest.raises(error):
-            async with upstreams.post(
-                server, "/ask", b"{}", is_stream=False, probe=lambda: ("/probe", b"{}")
-            ):
-                pass
+            (
+                await upstreams.post(
+                    server, "/ask", b"{}", is_stream=False, probe=lambda: ("/probe", b"{}")
+                )
+            ).close()
     assert paths == ["/ask", "/probe", "/ask"][: len(statuses)]
     assert server.failures == failures
 
@@ -64,6 +65,5 @@ async def test_post__stream_waits_at_the_server__fails_only_if_that_is_silent(is
     async with serving(answer) as (upstreams, server):
         server.active_at = asyncio.get_running_loop().time() + 60 * is_active
         with nullcontext() if is_active else pytest.raises(UpstreamUnavailable):
-            async with upstreams.post(server, "/ask", b"{}", is_stream=True):
-                pass
+            (await upstreams.post(server, "/ask", b"{}", is_stream=True)).close()
     assert server.failures == (not is_active)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final
 
 from rackstream.domain.payments.work import Work, model_id_of
@@ -46,6 +47,7 @@ def gateway_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
     return Eip712Domain("Rackstream Gateway", "1", chain_id, inference_payments)
 
 
+@lru_cache(maxsize=1_024)
 def model_hash(model: str) -> Digest:
     """A model's name in signed messages: keccak256 of its UTF-8 text."""
     return keccak256(model.encode())

@@ -26,6 +26,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from pydantic_core import to_json
+
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, Oversized
 from rackstream.types import UINT32_MAX, UINT256_MAX, Address
@@ -301,7 +303,7 @@ class PaymentResponse:
 
 def encode_header(data: Mapping[str, Any]) -> str:
     """Encode a JSON object for a header."""
-    return base64.b64encode(_ENCODER.encode(data).encode()).decode()
+    return base64.b64encode(to_json(data)).decode()
 
 
 def decode_header(text: str, name: str) -> dict[str, Any]:
@@ -351,8 +353,7 @@ def _refuse_constant(name: str) -> None:
     raise ValueError(name)
 
 
-# Created once, because each request needs them.
-_ENCODER: Final = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+# Created once, because each request needs it.
 _DECODER: Final = json.JSONDecoder(object_pairs_hook=_unique, parse_constant=_refuse_constant)
 
 

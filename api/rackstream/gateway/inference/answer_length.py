@@ -13,8 +13,7 @@ A setting of the operator (`DEFAULT_MAX_TOKENS`) replaces 1 to 3 by a fixed leng
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.domain.payments.prices import MILLION, Price
 from rackstream.gateway.billing.cost import Cost
@@ -34,8 +33,7 @@ tokens, and at most a dollar, which is the limit of x402's official clients.
 """
 
 
-@dataclass(frozen=True, slots=True)
-class AnswerLength:
+class AnswerLength(NamedTuple):
     """The length of each answer in tokens: at least `shortest`, at most `longest`. They are equal
     if the request or the operator has set a limit.
     """

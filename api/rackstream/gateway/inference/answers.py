@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pydantic_core import from_json, to_json
 
@@ -44,8 +44,7 @@ _NOT_IMPLEMENTED: Final = 501
 _MAX_MESSAGE_CHARS: Final = 2_000
 
 
-@dataclass(frozen=True, slots=True)
-class Usage:
+class Usage(NamedTuple):
     """Input and output tokens. `cached` of the input tokens came from the server's cache."""
 
     input: int

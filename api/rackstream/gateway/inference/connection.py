@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from types import TracebackType
 
 from rackstream.errors import ClientDisconnected, UpstreamFault
@@ -20,35 +19,39 @@ class WhileConnected:
         UpstreamFault: The answer took too long.
     """
 
-    __slots__ = ("_given", "_limit", "_watcher")
+    __slots__ = ("_cancelling", "_given", "_has_cancelled", "_task", "_timer", "_watcher")
 
     def __init__(self, disconnected: Awaitable[object]) -> None:
         self._given = disconnected
         self._watcher = asyncio.ensure_future(disconnected)
-        self._limit = asyncio.timeout(MAX_ANSWER_SECONDS)
+        self._has_cancelled = False
 
-    async def __aenter__(self) -> Callable[[], bool]:
-        await self._limit.__aenter__()
+    def __enter__(self) -> Callable[[], bool]:
+        task = asyncio.current_task()
+        assert task is not None
+        self._task: asyncio.Task[object] | None = task
+        self._cancelling = task.cancelling()
+        self._timer = task.get_loop().call_later(MAX_ANSWER_SECONDS, self._cancel, None)
         self._watcher.add_done_callback(self._cancel)
         return self._is_too_late
 
-    async def __aexit__(
+    def __exit__(
         self,
         kind: type[BaseException] | None,
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        task, self._task = self._task, None
+        assert task is not None
         has_left = self._watcher.done()
+        self._timer.cancel()
         self._watcher.remove_done_callback(self._cancel)
         if self._watcher is not self._given:
             self._watcher.cancel()
-        try:
-            await self._limit.__aexit__(kind, error, trace)
-        except TimeoutError:
-            pass
-        else:
-            if not isinstance(error, TimeoutError):
-                return
+        # As in `asyncio.timeout`: a cancellation by somebody else passes through.
+        is_own = self._has_cancelled and task.uncancel() <= self._cancelling
+        if not (is_own and kind is asyncio.CancelledError) and not isinstance(error, TimeoutError):
+            return
         if has_left:
             raise ClientDisconnected from None
         raise UpstreamFault(
@@ -57,8 +60,9 @@ class WhileConnected:
 
     def _cancel(self, _: object) -> None:
         # The body may have ended at the same moment.
-        with suppress(RuntimeError):
-            self._limit.reschedule(asyncio.get_running_loop().time())
+        if self._task is not None and not self._has_cancelled:
+            self._has_cancelled = True
+            self._task.cancel()
 
     def _is_too_late(self) -> bool:
-        return self._limit.expired() and not self._watcher.done()
+        return self._has_cancelled and not self._watcher.done()

@@ -25,8 +25,9 @@ import asyncio
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from operator import itemgetter
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rackstream.config_files import OnMistake, check_keys, read_json, read_text, refuse
 from rackstream.domain.payments.model_statement import SignedModelStatement
@@ -101,8 +102,7 @@ class ServedModel:
         return self.quote.cluster_id
 
 
-@dataclass(frozen=True, slots=True)
-class Choice:
+class Choice(NamedTuple):
     """A served model with its current price, and its lowest in the last OFFER_SECONDS."""
 
     served: ServedModel
@@ -191,11 +191,12 @@ class Fleet:
 
     def load_bps(self, cluster_id: ClusterId) -> int:
         """The share of a cluster's slots in use, in 1/10,000, without leased servers."""
-        servers = [server for server in self._by_cluster[cluster_id] if not server.is_leased]
-        if not servers:
-            return BPS
-        taken = sum(min(server.in_flight + server.elsewhere, server.slots) for server in servers)
-        return taken * BPS // sum(server.slots for server in servers)
+        taken = slots = 0
+        for server in self._by_cluster[cluster_id]:
+            if not server.is_leased:
+                taken += min(server.in_flight + server.elsewhere, server.slots)
+                slots += server.slots
+        return taken * BPS // slots if slots else BPS
 
     def choices(
         self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
@@ -242,7 +243,7 @@ class Fleet:
             ranked.append((rank, Choice(served, price, lowest_price)))
         if not ranked:
             raise UpstreamUnavailable(f"no server for {model!r} is available now; try again later")
-        ranked.sort(key=lambda entry: entry[0])
+        ranked.sort(key=itemgetter(0))
         found = [choice for _, choice in ranked]
         return [one for one in found if one.served.upstream.has_room] or found
 

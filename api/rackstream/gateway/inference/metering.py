@@ -13,9 +13,7 @@ upstream itself may have counted a long prompt before.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rackstream.errors import UpstreamFault
 from rackstream.gateway.inference.answers import (
@@ -45,8 +43,7 @@ _REASONING_TOKENS: Final = 8
 _CHARS_PER_TOKEN: Final = 6
 
 
-@dataclass(frozen=True)
-class Prompt:
+class Prompt(NamedTuple):
     """A model's input.
 
     Attributes:
@@ -66,7 +63,7 @@ class Prompt:
     def max_tokens(self, count: CountTokens | None = None) -> int:
         """Upper bound, including a chat template. Without a tokenizer: one token per byte."""
         if count is None:
-            return self._max_by_bytes
+            return self.ids + self._template + len("".join(self.texts + self.context).encode())
         return self.min_tokens(count) + self.max_added(count)
 
     def max_added(self, count: CountTokens) -> int:
@@ -77,15 +74,11 @@ class Prompt:
     def _template(self) -> int:
         return TEMPLATE_TOKENS + MESSAGE_TOKENS * self.messages
 
-    @cached_property
-    def _max_by_bytes(self) -> int:
-        return self.ids + self._template + len("".join(self.texts + self.context).encode())
-
     def min_tokens(self, count: CountTokens | None) -> int:
         """The token count without any template; without a tokenizer, an estimate, rounded down."""
         if count is None:
-            return self.ids + sum(len(text) for text in self.texts) // _CHARS_PER_TOKEN
-        return self.ids + sum(count(text) for text in self.texts)
+            return self.ids + sum(map(len, self.texts)) // _CHARS_PER_TOKEN
+        return self.ids + sum(map(count, self.texts))
 
 
 class _Choice:

@@ -12,10 +12,9 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import structlog
 from pydantic_core import to_json
@@ -50,8 +49,7 @@ _BYTES_PER_TOKEN: Final = 3
 """For estimates: a little less than in English text or in code."""
 
 
-@dataclass(frozen=True, slots=True)
-class WholeAnswer:
+class WholeAnswer(NamedTuple):
     """A whole answer that has been charged."""
 
     body: bytes
@@ -59,8 +57,7 @@ class WholeAnswer:
     receipt: Receipt
 
 
-@dataclass(frozen=True, slots=True)
-class _Produced:
+class _Produced(NamedTuple):
     """A whole answer that is not charged yet. `is_overclaimed`: the server reported more usage than
     is charged.
     """
@@ -172,7 +169,7 @@ class PaidInference:
         begun: _Produced | StreamedAnswer | None = None
         try:
             self._journal.require_working()
-            async with WhileConnected(disconnected()) as is_too_late:
+            with WhileConnected(disconnected()) as is_too_late:
                 begun = await self._begin(request, choices, payment, is_too_late)
             if isinstance(begun, StreamedAnswer):
                 return begun
@@ -240,18 +237,17 @@ class PaidInference:
             price = choice.lowest_price
         tokens = length.output_tokens(request, price, payment.held_usd6)
         max_usage = request.max_usage(tokens)
-        await payment.prepare(served.quote.work)
-        async with AsyncExitStack() as stack:
-            path, question = self._question(request, served, length, tokens)
-            answer = await stack.enter_async_context(
-                self._upstreams.post(
-                    served.upstream,
-                    path,
-                    question,
-                    is_stream=request.is_stream,
-                    probe=partial(self._probe, request, served),
-                )
-            )
+        work = served.quote.work
+        await payment.prepare(work)
+        path, question = self._question(request, served, length, tokens)
+        answer = await self._upstreams.post(
+            served.upstream,
+            path,
+            question,
+            is_stream=request.is_stream,
+            probe=partial(self._probe, request, served),
+        )
+        try:
             meter = Meter(
                 request.prompt,
                 max_usage,
@@ -279,15 +275,18 @@ class PaidInference:
             )
             answer_format = request.answer_format(receipt.id, receipt.served_at)
             if request.is_stream:
-                await payment.begin(served.quote.work)
+                await payment.begin(work)
                 return StreamedAnswer(
-                    stack.pop_all(), answer, meter, payment, receipt, answer_format,
+                    answer, meter, payment, receipt, answer_format,
                     self._metrics, self._clock,
                     cached_price=served.quote.cached_input,
                     count_input=partial(self._model_info.count_paid_input, served, request),
                     free_slot=partial(self._slots.release, served.upstream),
                 )  # fmt: skip
             body = await answer.body()
+        except BaseException:
+            answer.close()
+            raise
         # Checked before the payment is settled: an invalid answer is not charged.
         if path == ollama.EMBED_PATH:
             body = ollama.embeddings(request, body)
@@ -295,7 +294,7 @@ class PaidInference:
             require_dimensions(parse_answer(body), request.fields["dimensions"])
         meter.take_answer(body)
         body = answer_format.whole(body, meter.total())
-        await payment.begin(served.quote.work)
+        await payment.begin(work)
         answer_hash = Digest(hashlib.sha256(body).digest())
         return _Produced(
             body,

@@ -98,6 +98,8 @@ _UNPRICED: Final = frozenset(
 it would not be what the customer wants, so the request is rejected.
 """
 
+_EMPTY: Final[tuple[object, ...]] = (None, [], {}, {"type": "text"})
+
 _ONLY_WITH_TOOLS: Final = frozenset({"tools", "tool_choice", "parallel_tool_calls"})
 
 _RENDERER_ARGUMENTS: Final = frozenset(
@@ -198,9 +200,8 @@ class InferenceRequest:
             for name in ("logprobs", "top_logprobs"):
                 if fields.get(name) not in (None, False, True):
                     parse_uint(fields[name], name, _MAX_LOGPROBS)
-        context = [
-            to_json(fields[name]).decode() for name in _MODEL_INPUT if fields.get(name) is not None
-        ]
+        given_input = [fields[name] for name in _MODEL_INPUT & fields.keys()]
+        context = [to_json(value).decode() for value in given_input if value is not None]
         return cls(
             endpoint,
             body,
@@ -218,7 +219,7 @@ class InferenceRequest:
     @property
     def may_have_no_text(self) -> bool:
         """Whether the customer can have asked for tokens without text."""
-        return any(self.fields.get(name) for name in _TEXTLESS)
+        return any(map(self.fields.get, _TEXTLESS))
 
     def answer_format(self, receipt_id: bytes, now: int) -> AnswerFormat:
         """The format of this request's answer."""
@@ -247,9 +248,7 @@ class InferenceRequest:
         fields = {
             name: value
             for name, value in self.fields.items()
-            if name in _FORWARDED
-            and name not in left_out
-            and value not in (None, [], {}, {"type": "text"})
+            if name in _FORWARDED and name not in left_out and value not in _EMPTY
         }
         name = _PROMPTS[self.endpoint]
         fields |= {"model": model, name: self.fields[name]}

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import AsyncExitStack, suppress
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -32,13 +32,12 @@ _MAX_WAITING_BYTES: Final = 256 * 1024
 class StreamedAnswer:
     """A streamed answer. `receipt` has the usage recorded so far. Always call `close`.
 
-    `stack` closes the connection to the server. `count_input` has the server count the prompt, if
-    the customer leaves before the server has reported it. `free_slot` is called last.
+    `count_input` has the server count the prompt, if the customer leaves before the server has
+    reported it. `free_slot` is called last.
     """
 
     def __init__(
         self,
-        stack: AsyncExitStack,
         answer: Answer,
         meter: Meter,
         payment: RequestPayment,
@@ -55,7 +54,6 @@ class StreamedAnswer:
         self._count_input = count_input
         self._free_slot = free_slot
         self._uncharged = receipt
-        self._stack = stack
         self._answer = answer
         self._meter = meter
         self._payment = payment
@@ -156,7 +154,7 @@ class StreamedAnswer:
     async def _record(self, usage: Usage, *, is_open: bool) -> None:
         if is_open:
             # Servers report cached tokens last, and a recorded charge must not fall.
-            usage = replace(usage, cached=usage.input)
+            usage = usage._replace(cached=usage.input)
         answer_hash, now = Digest(self._hash.digest()), self._clock.now()
         self.receipt = charged(self._uncharged, usage, self._cached_price, answer_hash, now)
         await self._payment.record(
@@ -178,7 +176,7 @@ class StreamedAnswer:
         try:
             await self.pieces.aclose()
             # First, because the server may need the slot to count.
-            await self._stack.aclose()
+            self._answer.close()
             if self._meter.has_begun:
                 try:
                     await self._complete_input()
@@ -188,7 +186,7 @@ class StreamedAnswer:
         finally:
             self._payment.release()
             self._free_slot()
-            await self._stack.aclose()
+            self._answer.close()
 
     async def _complete_input(self) -> None:
         if self._final_write is None and self._count_input and self._meter.lacks_input:

@@ -143,15 +143,18 @@ class Upstream:
 
 
 class Answer:
-    """A successful answer, from its headers on."""
+    """A successful answer, from its headers on. Always call `close`."""
 
     def __init__(self, upstream: Upstream, response: Response) -> None:
         self._upstream = upstream
         self._response = response
         self._patience_seconds: float | None = None
         self._first_event: bytes | None = None
-        self._next_events = self._read_events()
         self.content_type = (response.header(b"content-type") or _JSON).decode("latin-1")
+
+    def close(self) -> None:
+        """Close the connection if the server is still sending."""
+        self._response.close()
 
     async def body(self) -> bytes:
         """Read the whole body. Raises UpstreamUnavailable or UpstreamFault."""
@@ -171,6 +174,7 @@ class Answer:
         Some servers send the headers at once and a refusal as the first event. Raises the errors of
         `Upstreams.post`, or UpstreamFault.
         """
+        self._next_events = self._read_events()
         self._first_event = await anext(self._next_events, None)
         if self._first_event is None:
             raise self._broken("stream", EOFError())
@@ -242,7 +246,6 @@ class Upstreams:
         self._idle_seconds = idle_seconds
         self._pools: dict[str, ConnectionPool] = {}
 
-    @asynccontextmanager
     async def post(
         self,
         upstream: Upstream,
@@ -251,7 +254,7 @@ class Upstreams:
         *,
         is_stream: bool,
         probe: Callable[[], tuple[str, bytes]] | None = None,
-    ) -> AsyncIterator[Answer]:
+    ) -> Answer:
         """Send a request and wait for the response headers, and for a stream's first event.
 
         Servers send nothing of a whole answer before it is complete, so only a stream has time
@@ -266,11 +269,11 @@ class Upstreams:
         started = clock.time()
         try:
             try:
-                response, answer = await self._begin(upstream, path, body, is_stream)
+                answer = await self._begin(upstream, path, body, is_stream)
             except _Refused as error:
                 if not (error.suspected and probe and await self._answers(upstream, *probe())):
                     raise
-                response, answer = await self._repeat(upstream, path, body, is_stream)
+                answer = await self._repeat(upstream, path, body, is_stream)
         except _Refused as error:
             upstream.refused(error.status, clock.time())
             raise UpstreamUnavailable(f"{upstream.host} answered {error.status}") from None
@@ -279,12 +282,9 @@ class Upstreams:
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
         upstream.active_at = clock.time()
         upstream.answered(round((upstream.active_at - started) * 1_000))
-        with response:
-            yield answer
+        return answer
 
-    async def _repeat(
-        self, upstream: Upstream, path: str, body: bytes, is_stream: bool
-    ) -> tuple[Response, Answer]:
+    async def _repeat(self, upstream: Upstream, path: str, body: bytes, is_stream: bool) -> Answer:
         try:
             return await self._begin(upstream, path, body, is_stream)
         except _Refused as error:
@@ -298,12 +298,9 @@ class Upstreams:
                 return (await self.ask(upstream, path, body))[0] == 200
         return False
 
-    async def _begin(
-        self, upstream: Upstream, path: str, body: bytes, is_stream: bool
-    ) -> tuple[Response, Answer]:
+    async def _begin(self, upstream: Upstream, path: str, body: bytes, is_stream: bool) -> Answer:
         if not is_stream:
-            response = await self._accepted(upstream, path, body)
-            return response, Answer(upstream, response)
+            return Answer(upstream, await self._accepted(upstream, path, body))
         async with _while_active(upstream, self._first_byte_seconds):
             response = await self._accepted(upstream, path, body)
             try:
@@ -312,7 +309,7 @@ class Upstreams:
             except BaseException:
                 response.close()
                 raise
-            return response, answer
+            return answer
 
     async def _accepted(self, upstream: Upstream, path: str, body: bytes) -> Response:
         response = await self._send(upstream, path, body)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
 
 from fastapi import FastAPI, Request, Response
+from starlette.datastructures import Headers
 from starlette.middleware import Middleware
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -19,6 +21,26 @@ def post_directly(app: FastAPI, endpoints: Endpoints) -> None:
     app.user_middleware.append(Middleware(_DirectRoutes, endpoints))
 
 
+class _Headers(Headers):
+    """Finds a header, or that it is missing, without a search and an exception."""
+
+    def __init__(self, scope: Scope) -> None:
+        super().__init__(scope=scope)
+        self._first: dict[bytes, bytes] = dict(reversed(scope["headers"]))
+
+    def get(self, key: str, default: Any = None) -> Any:
+        value = self._first.get(key.lower().encode("latin-1"))
+        return default if value is None else value.decode("latin-1")
+
+
+class _Request(Request):
+    headers: Headers = None  # type: ignore[assignment]
+
+    def __init__(self, scope: Scope, receive: Receive) -> None:
+        super().__init__(scope, receive)
+        self.headers = _Headers(scope)
+
+
 class _DirectRoutes:
     def __init__(self, app: ASGIApp, endpoints: Endpoints) -> None:
         self._app = app
@@ -29,7 +51,7 @@ class _DirectRoutes:
         if endpoint is None:
             await self._app(scope, receive, send)
             return
-        request = Request(scope, receive)
+        request = _Request(scope, receive)
         try:
             response = await endpoint(request)
         except Exception as error:

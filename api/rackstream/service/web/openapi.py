@@ -7,7 +7,6 @@ from typing import Any
 
 from fastapi import Request
 from pydantic import ConfigDict, Field
-from starlette.requests import ClientDisconnect
 
 from rackstream.errors import Malformed, Oversized
 from rackstream.schemas import Model
@@ -46,7 +45,7 @@ def documents(media_type: str, *statuses: int) -> dict[int | str, dict[str, Any]
 
 
 async def read_body(request: Request, limit: int) -> bytes:
-    """Read the request's body.
+    """Read the request's body, which can be done once.
 
     Raises Oversized if the announced length exceeds `limit`, before reading anything; without an
     announced length, as soon as the body exceeds it. Raises Malformed if the body is incomplete.
@@ -57,12 +56,13 @@ async def read_body(request: Request, limit: int) -> bytes:
             raise Malformed("Content-Length", announced, "a number")
         if int(announced) > limit:
             raise Oversized("bytes", int(announced), limit)
-    body = bytearray()
-    try:
-        async for chunk in request.stream():
-            body += chunk
-            if len(body) > limit:
-                raise Oversized("bytes", len(body), limit)
-    except ClientDisconnect:
-        raise Malformed("body", None, "a whole body") from None
+    body, has_more = bytearray(), True
+    while has_more:
+        message = await request.receive()
+        if message["type"] == "http.disconnect":
+            raise Malformed("body", None, "a whole body")
+        body += message.get("body", b"")
+        if len(body) > limit:
+            raise Oversized("bytes", len(body), limit)
+        has_more = message.get("more_body", False)
     return bytes(body)

@@ -21,7 +21,6 @@ from http import HTTPStatus
 from typing import Final
 
 from fastapi import Request
-from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from rackstream.errors import RateLimited
@@ -93,7 +92,7 @@ class RateLimit:
         """
         self._app = app
         self._allowance = allowance
-        self._paid_header = paid_header
+        self._paid_header = paid_header.lower().encode()
         self._on_refused = on_refused
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -112,7 +111,7 @@ class RateLimit:
             nonlocal status, is_paid
             if message["type"] == "http.response.start":
                 status = message["status"]
-                is_paid = status < 400 and self._paid_header in Headers(raw=message["headers"])
+                is_paid = status < 400 and self._paid_header in dict(message["headers"])
             await send(message)
 
         try:

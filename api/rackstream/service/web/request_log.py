@@ -7,6 +7,7 @@ import random
 import sys
 import time
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from typing import Final, TextIO, cast
 
 import structlog
@@ -14,6 +15,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from structlog.tracebacks import ExceptionDictTransformer
+from structlog.typing import EventDict
 
 from rackstream.logs import LogStream, redact_event, redact_libraries
 from rackstream.service.web.problems import internal_error
@@ -26,6 +28,14 @@ _MAX_REQUEST_ID_CHARS: Final = 64
 
 PROBES: Final = frozenset({"/livez", "/readyz", "/metrics"})
 
+_request_id: Final = ContextVar("request_id", default="")
+
+
+def _add_request_id(_logger: object, _method: str, event: EventDict) -> EventDict:
+    if request_id := _request_id.get():
+        event.setdefault("request_id", request_id)
+    return event
+
 
 def configure(level: str, **always: object) -> None:
     """Log from `level` on (debug, info, warning, error), with the fields `always` in each line."""
@@ -33,6 +43,7 @@ def configure(level: str, **always: object) -> None:
     structlog.configure(
         processors=[
             structlog.contextvars.merge_contextvars,
+            _add_request_id,
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="iso"),
             # Without local variables, which can contain keys and passwords.
@@ -62,6 +73,7 @@ class RequestLog:
     ) -> None:
         self._app = app
         self._on_error = on_error
+        self._is_logged = _log.is_enabled_for
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -82,7 +94,7 @@ class RequestLog:
                 message["headers"] = [*others, (_ID_HEADER, request_id.encode())]
             await send(message)
 
-        tokens = structlog.contextvars.bind_contextvars(request_id=request_id)
+        token = _request_id.set(request_id)
         try:
             await self._app(scope, receive, send_with_id)
         except Exception as error:
@@ -92,15 +104,17 @@ class RequestLog:
             response = await self._on_error(Request(scope), error)
             await response(scope, receive, send_with_id)
         finally:
-            log = _log.debug if status < 400 or scope["path"] in PROBES else _log.info
-            log(
-                "request",
-                method=scope["method"],
-                path=scope["path"],
-                status=status,
-                milliseconds=round((time.monotonic() - started) * 1_000, 1),
-            )
-            structlog.contextvars.reset_contextvars(**tokens)
+            level = logging.DEBUG if status < 400 or scope["path"] in PROBES else logging.INFO
+            if self._is_logged(level):
+                _log.log(
+                    level,
+                    "request",
+                    method=scope["method"],
+                    path=scope["path"],
+                    status=status,
+                    milliseconds=round((time.monotonic() - started) * 1_000, 1),
+                )
+            _request_id.reset(token)
 
 
 def _new_id() -> str:
