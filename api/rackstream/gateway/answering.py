@@ -83,7 +83,10 @@ async def answer(request: Request, gateway: Gateway, endpoint: Endpoint) -> Resp
 
 def regions_of(headers: Mapping[str, str]) -> list[str]:
     """The regions that a request asks for, in lower case. Raises Oversized."""
-    regions = headers.get(REGION_HEADER, "").lower().split(",")
+    given = headers.get(REGION_HEADER)
+    if not given:
+        return []
+    regions = given.lower().split(",")
     if len(regions) > _MAX_REGIONS:
         raise Oversized(f"regions in {REGION_HEADER}", len(regions), _MAX_REGIONS)
     return [region.strip() for region in regions if region.strip()]

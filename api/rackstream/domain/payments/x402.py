@@ -22,6 +22,7 @@ import base64
 import binascii
 import json
 import re
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -238,7 +239,9 @@ class Payment:
 
 def _identifier(payment: Mapping[str, Any]) -> str | None:
     """The payment's identifier. Clients return the extension without one if they do not use it."""
-    extensions = parse_object(_or(payment.get("extensions"), {}), "extensions")
+    if payment.get("extensions") is None:
+        return None
+    extensions = parse_object(payment["extensions"], "extensions")
     extension = parse_object(_or(extensions.get(PAYMENT_IDENTIFIER), {}), PAYMENT_IDENTIFIER)
     found = parse_object(_or(extension.get("info"), {}), f"{PAYMENT_IDENTIFIER}.info").get("id")
     if found is None:
@@ -341,11 +344,9 @@ def parse_object(data: object, name: str) -> dict[str, Any]:
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    fields: dict[str, Any] = {}
-    for name, value in pairs:
-        if name in fields:
-            raise Duplicated("key", name)
-        fields[name] = value
+    fields = dict(pairs)
+    if len(fields) < len(pairs):
+        raise Duplicated("key", Counter(name for name, _ in pairs).most_common(1)[0][0])
     return fields
 
 
