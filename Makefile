@@ -59,22 +59,24 @@ audit: $(RUNNABLE) ## Check every report and dollar of `make up` (RPC_URL=, REPO
 # Quick and slow tests differ by folder. The longest suites are first, so that the workers end together.
 QUICK := tests/smoke tests/unit
 SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibility tests/model tests/gas
+# Forge's searches for a sequence of calls that breaks an invariant are slow too.
+INVARIANTS := '*Invariants.t.sol'
 WORKERS ?= 3
 # The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
 PYTEST := PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 
-# Runs pytest on the given folders and forge beside it. Forge's output follows pytest's.
-with_forge = log=$$(mktemp); forge test --summary >"$$log" 2>&1 & forge=$$!; \
+# Runs pytest on the given folders, and forge with the given options beside it. Forge's output follows pytest's.
+with_forge = log=$$(mktemp); forge test --summary $(2) >"$$log" 2>&1 & forge=$$!; \
 	trap 'kill $$forge 2>/dev/null; rm -f "$$log"' EXIT; trap 'exit 130' INT TERM; \
 	$(PYTEST) $(1); status=$$?; wait $$forge || status=1; cat "$$log"; exit $$status
 
 .PHONY: test
 test: $(READY) ## Run the quick tests: units, contracts, one run of the whole system (or pytest with ARGS=)
-	@$(if $(ARGS),$(PYTEST) $(ARGS),$(call with_forge,$(QUICK)))
+	@$(if $(ARGS),$(PYTEST) $(ARGS),$(call with_forge,$(QUICK),--no-match-path $(INVARIANTS)))
 
 .PHONY: test-slow
-test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, models, gas
-	@$(PYTEST) $(SLOW)
+test-slow: $(READY) ## Run the slow tests: real processes, faults, the browser, models, invariants, gas
+	@$(call with_forge,$(SLOW),--match-path $(INVARIANTS))
 
 .PHONY: test-all
 test-all: $(READY) ## Run the quick and the slow tests

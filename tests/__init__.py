@@ -1,1 +1,1 @@
-"""Everything that `make test` runs."""
+"""Everything that `make test-all` runs."""

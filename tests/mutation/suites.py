@@ -3,7 +3,7 @@
 1. forge's tests of the source's own module, with few runs: seconds. Where only the mutant is
    compiled, searches cost more than the compiler, so a run with one try of each comes first.
 2. The unit tests of every module that uses the source, on a chain.
-3. Every forge test that uses the source, as `make test` runs it.
+3. Every forge test that uses the source, as `make test-all` runs it.
 4. The models, where one is of a module that uses the source.
 """
 

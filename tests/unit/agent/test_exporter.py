@@ -167,7 +167,7 @@ async def test_read__several_addresses_behind_a_proxy__are_reached_directly(
         return ["127.0.0.1", "127.0.0.1"]
 
     with HTTPServer(("127.0.0.1", 0), ExporterAndProxy) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"):
             monkeypatch.setenv(name, f"http://127.0.0.1:{server.server_port}")
         for name in ("no_proxy", "NO_PROXY"):

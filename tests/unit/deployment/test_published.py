@@ -39,7 +39,7 @@ def site(record: Record, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Pat
 def url(site: Path) -> Iterator[str]:
     handler = partial(Quiet, directory=str(site))
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
+        Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}/record.json"
         server.shutdown()
 

@@ -59,7 +59,7 @@ class Handler(BaseHTTPRequestHandler):
 def reporter(monkeypatch: pytest.MonkeyPatch) -> Iterator[Reporter]:
     monkeypatch.setattr(gpu_manifests, "_RETRY_SECONDS", 0)
     with Reporter() as server:
-        Thread(target=server.serve_forever, daemon=True).start()
+        Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         yield server
         server.shutdown()
 

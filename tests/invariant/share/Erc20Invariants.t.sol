@@ -5,7 +5,7 @@ import {ClusterShare} from "../../../contracts/share/ClusterShare.sol";
 import {Erc20Handler} from "./Erc20Handler.sol";
 
 /// @notice A share is an ERC-20: what is asked of one elsewhere, asked of this one. The list is in the README.
-contract Erc20PropertiesTest {
+contract Erc20InvariantsTest {
     Erc20Handler private handler;
     ClusterShare private share;
 

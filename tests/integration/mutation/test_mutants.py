@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.mutation.till import TILL
 from tests.mutation.mutants import Mutant, mutants_of
 from tests.mutation.sampling import sample
 from tests.mutation.syntax import Source, SourceError, parse
-from tests.unit.mutation.till import TILL
 
 ROOT = Path(__file__).resolve().parents[3]
 

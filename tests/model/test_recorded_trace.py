@@ -33,7 +33,7 @@ from rackstream.recordings.files import load_trace
 from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace
 from rackstream.types import ClusterId, Epoch
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[2]
 FILE = Path(
     os.environ.get("RACKSTREAM_TRACE") or ROOT.parent / "shared" / "data" / "gpu_duty_cycle.csv.gz"
 )
