@@ -186,9 +186,14 @@ async def test_send_raw__pending_transaction_again__returns_the_same_hash(
     assert await client.nonce_of(PAYER.address) == 0
 
 
-async def test_send_raw__mined_transaction_again__is_refused(client: ChainClient) -> None:
+async def test_send_raw__mined_transaction_again__is_refused(
+    node: Node, client: ChainClient
+) -> None:
     raw, tx_hash = await _signed(client, b"")
+    # Mining by itself, Anvil shows the receipt before it removes the transaction from its pool.
+    node.rpc("evm_setAutomine", False)
     await client.send_raw(raw)
+    node.rpc("evm_mine")
     await _mined(client, tx_hash)
 
     with pytest.raises(NodeRefused, match="nonce too low"):
