@@ -16,7 +16,7 @@ from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import schedule_of
 from rackstream.domain.telemetry.shard_close import close_shard
 from rackstream.domain.telemetry.shards import batches_in, split_roots
-from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, NotFound
+from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, NotFound, Unavailable
 from rackstream.oracle.monitoring.metrics import Metrics
 from rackstream.oracle.queries.archivist import Archivist
 from rackstream.oracle.samples.archived_batches import ArchivedBatches
@@ -152,6 +152,21 @@ async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterw
     await site.run()
     assert await site.in_database() == [-2, 118, 150]
     assert await named() == used
+
+
+async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archive(site):
+    async def close():
+        window = START_MS - 300_000, START_MS + HOUR_MS
+        stored = (await site.batches.of_shards(CLUSTER, [SHARD], *window))[SHARD]
+        return {SHARD: close_shard(Roster.of(GPUS), stored, EPOCH, ())}
+
+    overtaken = await close()
+    await site.run()
+    with pytest.raises(Unavailable, match="have left the database"):
+        await site.closed.add(CLUSTER, EPOCH, overtaken)
+    await site.closed.add(CLUSTER, EPOCH, await close())
+    roots = await site.closed.part("batch_roots", CLUSTER, EPOCH, SHARD, overtaken[SHARD].root)
+    assert len(set(split_roots(roots))) == sum(minute < 60 for minute in MINUTES)
 
 
 async def test_run_once__disputed_hour__it_and_later_ones_stay(site):

@@ -62,9 +62,9 @@ def merge_regular(
     is_reading, counts = batches.pop("is_reading"), batches.pop("count")
 
     def kept(samples: Columns) -> Columns:
-        at_ms = samples.pop("at_ms")
-        is_inside = (at_ms >= np.uint64(window_ms.start)) & (at_ms < np.uint64(window_ms.stop))
-        samples["at"] = (at_ms - np.uint64(window_ms.start)).astype(np.int32)
+        at_ms = np.minimum(samples.pop("at_ms"), np.uint64(window_ms.stop)).astype(np.int64)
+        is_inside = (at_ms >= window_ms.start) & (at_ms < window_ms.stop)
+        samples["at"] = (at_ms - window_ms.start).astype(np.int32)
         is_kept = is_inside & (samples["gpu"] >= 0) & is_chosen.take(samples["batch"])
         return rows_of(samples, np.flatnonzero(is_kept))
 

@@ -10,8 +10,9 @@ from sqlalchemy.dialects.postgresql import insert
 
 from rackstream.domain.telemetry.figures import Measured
 from rackstream.domain.telemetry.shards import ClosedShard
+from rackstream.errors import Unavailable
 from rackstream.store.database import Database
-from rackstream.store.driver import driver
+from rackstream.store.driver import driver, fetch
 from rackstream.store.tables import closed_shards, epoch_sums
 from rackstream.types import ClusterId, Digest, Epoch
 
@@ -24,6 +25,8 @@ BATCH_ROOTS: Final = """(
 ) || closed_shards.batch_roots"""
 """The roots of all batches that a row of `closed_shards` used."""
 
+_HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) order by id for share"
+
 
 class ClosedShardStore:
     """A shard's epoch can be stored with several roots, from different batches. The same root means
@@ -35,7 +38,13 @@ class ClosedShardStore:
     async def add(
         self, cluster_id: ClusterId, epoch: Epoch, shards: Mapping[int, ClosedShard]
     ) -> None:
+        """Raises Unavailable if one of their blocks was archived or deleted meanwhile."""
+        block_ids = {block_id for shard in shards.values() for block_id in shard.block_ids}
         async with driver(self._database.writing()) as connection:
+            if block_ids:
+                held = await fetch(connection, _HOLD_BLOCKS, {"ids": list(block_ids)})
+                if len(held) < len(block_ids):
+                    raise Unavailable(f"batches of epoch {epoch} have left the database; try again")
             await connection.cursor().executemany(
                 "insert into closed_shards (cluster_id, epoch, shard, root, node_roots,"
                 " batch_roots, block_ids, available_ms, proof_ids)"

@@ -32,6 +32,11 @@ select shard, sum(sample_count)::bigint from (
 ) found group by shard
 """  # noqa: S608
 
+# In a statement of its own, so that the next one sees a closed shard that was being stored.
+_LOCK_BLOCKS: Final = f"""
+select from blocks where {_REMOVABLE} and shard = %(shard)s order by id for update
+"""  # noqa: S608
+
 # Closed shards name the blocks that they used. Before one goes, they take over its roots.
 _KEEP_ROOTS: Final = f"""
 update closed_shards set batch_roots = {BATCH_ROOTS}, block_ids = '{{}}'
@@ -109,6 +114,7 @@ class HistoryStore:
         read for the file. Raises Conflict, and changes nothing, if another batch has arrived."""
         values = self._values(cluster_id, file.epoch) | {"shard": file.shard}
         async with driver(self._database.writing()) as connection:
+            await connection.execute(_LOCK_BLOCKS, values)
             earliest = file.epoch - MAX_SPAN_MS // EPOCH_MS - 1
             await connection.execute(_KEEP_ROOTS, values | {"earliest": earliest})
             ((dropped,),) = await fetch(connection, _DROP, values)
