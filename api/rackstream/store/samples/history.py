@@ -35,7 +35,7 @@ select shard, sum(sample_count)::bigint from (
 # In a statement of its own, so that the next one sees a closed shard that was being stored.
 _LOCK_BLOCKS: Final = f"""
 select from blocks where {_REMOVABLE} and shard = %(shard)s order by id for update
-"""  # noqa: S608
+"""
 
 # Closed shards name the blocks that they used. Before one goes, they take over its roots.
 _KEEP_ROOTS: Final = f"""
