@@ -7,7 +7,6 @@ machine when they are first needed, so Rackstream needs no C compiler and no bin
 from __future__ import annotations
 
 import ctypes
-import threading
 from collections.abc import Callable, Sequence
 from functools import cache, reduce
 from typing import Any, Final
@@ -25,7 +24,6 @@ LANES: Final = 25
 _ROUNDS: Final = 24
 _WORD: Final = ir.IntType(64)
 _VECTOR: Final = ir.VectorType(_WORD, WIDTH)
-_compiling: Final = threading.Lock()
 
 
 def permute(states: NDArray[np.uint64]) -> None:
@@ -35,8 +33,8 @@ def permute(states: NDArray[np.uint64]) -> None:
     is_plain = states.dtype == np.uint64 and states.flags.c_contiguous and states.flags.writeable
     if lanes != LANES or count % WIDTH or not count or not is_plain:
         raise ValueError(f"not an array of states: {states.dtype}{states.shape}")
-    with _compiling:
-        function, _ = _compiled()
+    # Two threads may both compile it, and only one engine is cached. This call holds its own.
+    function, _engine = _compiled()
     function(states.ctypes.data, count // WIDTH)
 
 
