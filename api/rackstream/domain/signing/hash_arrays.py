@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any, Final
 
 import numpy as np
@@ -10,7 +11,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""Fewer messages are hashed one by one, so that small clusters never load the compiler."""
+"""Fewer messages are hashed one by one, which spares a small job the compiler."""
 
 _RATE: Final = 17
 """Words that a permutation absorbs."""
@@ -22,7 +23,7 @@ _AT_ONCE: Final = 1_000
 def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
     """The hash of each item's bytes. The items' size must be a multiple of 8."""
     messages = np.ascontiguousarray(messages)
-    if len(messages) < MIN_VECTORISED:
+    if len(messages) < MIN_VECTORISED or not _may_compile():
         hashes = keccak256_each(messages.view(f"V{messages.itemsize}").tolist())
         return np.frombuffer(b"".join(hashes), "V32")
     words = messages.view("<u8").reshape(len(messages), -1)
@@ -30,6 +31,18 @@ def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
     for at in range(0, len(words), _AT_ONCE):
         digests[at : at + _AT_ONCE] = _sponge(words[at : at + _AT_ONCE].T).T
     return digests.view("V32").ravel()
+
+
+@cache
+def _may_compile() -> bool:
+    """A sandbox can forbid new executable memory, as systemd's `MemoryDenyWriteExecute` does."""
+    from llvmlite import binding  # type: ignore[import-untyped]
+
+    try:
+        binding.check_jit_execution()
+    except OSError:
+        return False
+    return True
 
 
 def _sponge(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
