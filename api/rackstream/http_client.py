@@ -120,7 +120,7 @@ class _Connection(asyncio.Protocol):
 
     def send(self, request: bytes) -> Response:
         self._response, self._head_bytes = Response(self), 0
-        # Requests that are written in a row wake the server once, which halves their cost.
+        # Written in the next turn of the loop: requests in a row wake the server only once.
         asyncio.get_running_loop().call_soon(self._write, request, self._response)
         return self._response
 

@@ -19,7 +19,7 @@ from typing import Final, TypeVar, TypeVarTuple
 from rackstream.errors import Unavailable
 
 LARGE_GPUS: Final = 4_096
-"""A cluster with more GPUs is *large*: it is served by processes, and its batches are folded into
+"""A cluster with more GPUs is *large*: `run` uses processes for it, and its batches are folded into
 blocks. One job has about this many GPUs, or one shard."""
 
 PROCESSES: Final = min(os.cpu_count() or 1, 8)

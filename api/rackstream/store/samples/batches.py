@@ -44,7 +44,7 @@ select id, cluster_id, received_at_ms, substring(packed from %(root_at)s for 32)
 where cluster_id = any(%(clusters)s::bigint[]) and
 """
 
-# Blocks of a shard usually have the same GPUs. Only the first with a digest brings their ids.
+# Blocks of a shard usually have the same GPUs. The query returns each list of ids only once.
 _OF_SHARDS: Final = f"""
 select shard::int, 'block', last_at_ms, samples, gpus_digest,
     case when row_number() over (partition by gpus_digest) = 1 then gpu_ids end,

@@ -166,7 +166,7 @@ class Commit:
             return
         async with self._connection.cursor().copy(_COPY) as copy:
             copy.set_types(_COPY_TYPES.split())
-            # By shard: folding and the close read shard after shard, and find the pages cached.
+            # Sorted by agent, so that folding and the close, which read by shard, read fewer pages.
             for row in sorted(self._rows, key=itemgetter(2)):
                 await copy.write_row(row)
         rows = []

@@ -37,7 +37,7 @@ _LOCK_BLOCKS: Final = f"""
 select from blocks where {_REMOVABLE} and shard = %(shard)s order by id for update
 """
 
-# Closed shards name the blocks that they used. Before one goes, they take over its roots.
+# Before a block is dropped, its roots are copied into the closed shards that refer to it.
 _KEEP_ROOTS: Final = f"""
 update closed_shards set batch_roots = {BATCH_ROOTS}, block_ids = '{{}}'
 where cluster_id = %(cluster)s and epoch between %(earliest)s and %(epoch)s and block_ids && array(
