@@ -93,7 +93,8 @@ def _encoded(parts: Sequence[BatchColumns], used: Selection) -> bytes:
 
 
 def _table(part: BatchColumns, is_used: NDArray[np.bool_]) -> pa.Table:
-    values = part.samples | {"gpu": part.gpu_ids[part.samples["gpu"]]}
+    values = part.samples_of()
+    values["gpu"] = part.gpu_ids[values["gpu"]]
     samples = pa.StructArray.from_arrays(
         [_array(values[name], kind) for name, kind in _SAMPLE.items()], fields=_SAMPLE_FIELDS
     )
@@ -122,7 +123,7 @@ def _decoded(name: str, content: bytes) -> tuple[BatchColumns, list[bool]]:
     gpus = samples["gpu"].dictionary_encode()
     samples["gpu"] = gpus.indices
     batches = {"count": lists.value_lengths()} | {n: table[n].combine_chunks() for n in _BATCH}
-    columns = BatchColumns(
+    columns = BatchColumns.of(
         {name: _column(array) for name, array in batches.items()},
         {name: _column(array) for name, array in samples.items()},
         _column(gpus.dictionary),

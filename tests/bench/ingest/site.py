@@ -199,4 +199,4 @@ def _columns(nodes: Sequence[Node], minutes: Sequence[int], rng) -> BatchColumns
         "xid": np.zeros(len(gpu), "<u2"),
     }
     gpu_ids = np.frombuffer(b"".join(id_ for node in nodes for id_ in node.gpu_ids), "V32")
-    return BatchColumns(batches, samples, gpu_ids)
+    return BatchColumns.of(batches, samples, gpu_ids)

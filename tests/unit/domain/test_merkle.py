@@ -39,7 +39,9 @@ def test_merkle_root__any_leaves__equals_the_second_implementation(
 
 
 # numpy's byte strings treat zeros at the end specially.
-alike = st.binary(max_size=2).map(lambda start: start.ljust(32, b"\0"))
+alike = st.binary(max_size=2).flatmap(
+    lambda part: st.sampled_from([part.ljust(32, b"\0"), part.rjust(17, b"\0").ljust(32, b"\0")])
+)
 
 
 @pytest.mark.property

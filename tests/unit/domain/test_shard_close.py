@@ -183,6 +183,15 @@ def test_close_shard__two_samples_of_one_gpu_and_time__the_loser_is_not_under_th
         tree.proof(loser, [tree.root], [tree.root])
 
 
+def test_close_shard__batch_has_a_stranger_instead_of_a_gpu__that_gpu_is_down():
+    records = (GpuRecord(f"GPU-{n}", AGENTS[0], 0, UINT64_MAX, 60_000) for n in range(3))
+    present, absent, stranger = sorted(records, key=lambda gpu: gpu.gpu_id)
+    batch = signed([Sample(gpu.gpu_id, START, 0, 0, 0, 0) for gpu in (present, stranger)])
+    stored = StoredBatches(packed=packed(batch))
+    closed = close_shard(Roster.of([present, absent]), stored, EPOCH, XIDS)
+    assert list(array("I", closed.available_ms)) == [60_000, 0]
+
+
 def test_close_shard__selection__listed_and_early_batches_only():
     early, listed, late = (
         signed([Sample(GPU.gpu_id, START + minute * 60_000, 0, 0, 0, 0)], sequence=minute)

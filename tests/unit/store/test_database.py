@@ -16,7 +16,7 @@ from alembic.migration import MigrationContext
 from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine, make_url, text
 
-from rackstream.domain.telemetry.packed_batches import HEADER, unpack_batches
+from rackstream.domain.telemetry.packed_batches import HEADER, SAMPLE, unpack_batches
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch
 from rackstream.domain.telemetry.shards import batches_in
 from rackstream.errors import (
@@ -175,10 +175,13 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
 
 
 async def test_migrate__block_in_one_frame__is_read_whole(url: str) -> None:
-    # One batch with one sample: the sizes, the GPU's id, the header, the sample.
-    header = HEADER.pack(1, 1, b"\x11" * 20, 2, 3, 4, 1, b"r" * 32, b"s" * 65)
-    values = struct.pack("<QHHQH", 5, 7, 6, 2**60, 8)
-    content = struct.pack("<III", 1, 1, 1) + b"g" * 32 + header + bytes(4) + values
+    header = HEADER.pack(2, 1, b"\x11" * 20, 2, 3, 4, 1, b"r" * 32, b"s" * 65)
+    samples = [(b"h" * 32, 5, 7, 6, 0x0102030405060708, 8), (b"g" * 32, 6, 3, 2, 2**60, 0)]
+    # The sizes, the GPUs' ids, the header, then columns. Those of GPUs and energy are by byte.
+    _, *columns = zip(*samples, strict=True)
+    energy = bytes(it >> 8 * byte & 255 for byte in range(8) for it in columns[3])
+    content = struct.pack("<III", 1, 2, 2) + b"g" * 32 + b"h" * 32 + header + b"\1" + bytes(7)
+    content += struct.pack("<2Q4H16s2H", *columns[0], *columns[1], *columns[2], energy, *columns[4])
     engine = create_engine(url)
     with engine.begin() as connection:
         configuration = Config()
@@ -187,7 +190,7 @@ async def test_migrate__block_in_one_frame__is_read_whole(url: str) -> None:
         command.upgrade(configuration, "0021")
         connection.exec_driver_sql(
             "insert into blocks (cluster_id, shard, first_at_ms, last_at_ms, sample_count, data)"
-            " values (1, 17, 5, 5, 1, %s)",
+            " values (1, 17, 5, 6, 2, %s)",
             (zstandard.compress(content),),
         )
     engine.dispose()
@@ -196,7 +199,8 @@ async def test_migrate__block_in_one_frame__is_read_whole(url: str) -> None:
     await database.migrate()
     stored = await BatchStore(database).of_shards(1, [17], 0, 10)
     await database.close()
-    assert list(batches_in(stored[17])) == list(unpack_batches(header + b"g" * 32 + values))
+    packed = header + b"".join(SAMPLE.pack(*sample) for sample in samples)
+    assert list(batches_in(stored[17])) == list(unpack_batches(packed))
 
 
 def test_head__migrations__is_the_newest() -> None:

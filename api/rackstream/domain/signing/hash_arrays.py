@@ -22,15 +22,20 @@ _AT_ONCE: Final = 1_000
 
 def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
     """The hash of each item's bytes. The items' size must be a multiple of 8."""
-    messages = np.ascontiguousarray(messages)
-    if len(messages) < MIN_VECTORISED or not _may_compile():
-        hashes = keccak256_each(messages.view(f"V{messages.itemsize}").tolist())
-        return np.frombuffer(b"".join(hashes), "V32")
-    words = messages.view("<u8").reshape(len(messages), -1)
-    digests = np.empty((len(words), 4), "<u8")
-    for at in range(0, len(words), _AT_ONCE):
-        digests[at : at + _AT_ONCE] = _sponge(words[at : at + _AT_ONCE].T).T
-    return digests.view("V32").ravel()
+    words = np.ascontiguousarray(messages).view("<u8").reshape(-1, messages.itemsize // 8)
+    return np.ascontiguousarray(keccak256_columns(words.T).T).view("V32").ravel()
+
+
+def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
+    """The hash of each column. Messages and hashes are words, the least significant byte first."""
+    size, count = words.shape
+    if count < MIN_VECTORISED or not _may_compile():
+        messages = np.ascontiguousarray(words.T).view(f"V{8 * size}").ravel().tolist()
+        return np.frombuffer(b"".join(keccak256_each(messages)), "<u8").reshape(-1, 4).T
+    digests = np.empty((4, count), "<u8")
+    for at in range(0, count, _AT_ONCE):
+        digests[:, at : at + _AT_ONCE] = _sponge(words[:, at : at + _AT_ONCE])
+    return digests
 
 
 @cache
@@ -46,7 +51,6 @@ def _may_compile() -> bool:
 
 
 def _sponge(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """The hash of each column."""
     from rackstream.domain.signing.keccak_lanes import LANES, WIDTH, permute
 
     count = words.shape[1]

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from rackstream.domain.signing.hash_arrays import keccak256_array
+from rackstream.domain.signing.hash_arrays import keccak256_columns
 
 
 def merkle_roots(trees: NDArray[Any], leaves: NDArray[np.void]) -> NDArray[np.void]:
@@ -26,29 +26,39 @@ def merkle_roots(trees: NDArray[Any], leaves: NDArray[np.void]) -> NDArray[np.vo
 def _roots(leaves: NDArray[np.void]) -> NDArray[np.void]:
     """The root of each row."""
     trees, size = leaves.shape
-    nodes = np.empty((trees, 2 * size - 1), "V32")
-    nodes[:, size - 1 :] = _sorted(leaves)[:, ::-1]
+    # By word of the hash, position in the tree, and tree: every step then works on long rows.
+    nodes = np.empty((4, 2 * size - 1, trees), "<u8")
+    nodes[:, size - 1 :] = _sorted(leaves).view("<u8").reshape(trees, size, 4)[:, ::-1].T
     stop = size - 1
     while stop:
         # All children of the nodes from `start` to `stop` are known.
         start = stop // 2
-        pairs = _sorted(nodes[:, 2 * start + 1 : 2 * stop + 1].reshape(-1, 2))
-        nodes[:, start:stop] = keccak256_array(pairs.view("V64").ravel()).reshape(trees, -1)
+        children = nodes[:, 2 * start + 1 : 2 * stop + 1]
+        pairs = _pairs(children[:, ::2], children[:, 1::2]).reshape(8, -1)
+        nodes[:, start:stop] = keccak256_columns(pairs).reshape(4, -1, trees)
         stop = start
-    return nodes[:, 0]
+    return np.ascontiguousarray(nodes[:, 0].T).view("V32").ravel()
+
+
+def _pairs(left: NDArray[np.uint64], right: NDArray[np.uint64]) -> NDArray[np.uint64]:
+    """The smaller hash of each pair, and the other. The first axis has a hash's words."""
+    differences = left ^ right
+    heads = left[0], right[0]
+    if not differences[0].all():
+        deciding = (differences != 0).argmax(axis=0)
+        heads = np.choose(deciding, left), np.choose(deciding, right)
+    differences *= heads[0].byteswap() > heads[1].byteswap()
+    pairs = np.empty((2, *left.shape), "<u8")
+    np.bitwise_xor(left, differences, out=pairs[0])
+    np.bitwise_xor(right, differences, out=pairs[1])
+    return pairs
 
 
 def _sorted(hashes: NDArray[np.void]) -> NDArray[np.void]:
     """Each row in ascending order. The first eight bytes nearly always decide it."""
     rows, size = hashes.shape
-    hashes = np.ascontiguousarray(hashes)
     heads = hashes.view(">u8")[:, ::4].astype(np.uint64)
-    if size == 2:
-        is_swapped = heads[:, 0] > heads[:, 1]
-        order = np.stack([is_swapped, ~is_swapped], axis=1).astype(np.intp)
-    else:
-        order = np.argsort(heads)
-    order += np.arange(0, rows * size, size)[:, None]
+    order = np.argsort(heads) + np.arange(0, rows * size, size)[:, None]
     heads = heads.take(order)
     if (heads[:, 1:] == heads[:, :-1]).any():
         # numpy compares byte strings, but not void values.

@@ -5,11 +5,13 @@ a close reads less than half of it:
 
 - `gpu_ids`: concatenated. A sample names its GPU by the position of its id.
 - `roots`: the column `samples_root`.
-- `samples`: a Zstandard frame with the columns of `_MEASURED`, then those of `_SAMPLE`.
+- `samples`: a Zstandard frame with the columns of `_MEASURED`, each batch's number of runs, and the
+  columns of `_RUN` and `_VALUES`.
 - `signatures`: a Zstandard frame with the columns of `_SIGNED`.
 
-The columns in `_BY_BYTE` are stored as the first byte of all values, then the second, and so on,
-which compresses better.
+A *run* is samples that follow each other in a batch, with consecutive GPUs and the same time and
+XID. Most batches are a single run. The energy counters are stored as all their lower halves, then
+all upper ones, which compress well.
 """
 
 from __future__ import annotations
@@ -45,9 +47,10 @@ _SAMPLE: Final = {
     "energy_mj": "<u8",
     "xid": "<u2",
 }
+_RUN: Final = {"length": "<u4", "gpu": "<u4", "at_ms": "<u8", "xid": "<u2"}
+_VALUES: Final = {name: kind for name, kind in _SAMPLE.items() if name not in _RUN}
 _MEASURED: Final = ("count", "received_at_ms")
 _SIGNED: Final = ("cluster_id", "agent", "sequence", "through_ms", "energy_source", "signature")
-_BY_BYTE: Final = ("gpu", "energy_mj")
 _PACKED_HEADER: Final = np.dtype(list(_HEADER.items()))
 _PACKED_SAMPLE: Final = np.dtype(list((_SAMPLE | {"gpu": "V32"}).items()))
 
@@ -56,12 +59,32 @@ Columns = dict[str, NDArray[Any]]
 
 @dataclass(frozen=True, slots=True)
 class BatchColumns:
-    """Batches and their samples, both in the order of the batches. The column `gpu` has positions
-    in `gpu_ids`."""
+    """Batches, their runs, and the values of their samples, all in the order of the batches. A
+    run's `gpu` is the position of its first GPU in `gpu_ids`."""
 
     batches: Columns
-    samples: Columns
+    run_counts: NDArray[np.uint32]
+    runs: Columns
+    values: Columns
     gpu_ids: NDArray[np.void]
+
+    @classmethod
+    def of(cls, batches: Columns, samples: Columns, gpu_ids: NDArray[np.void]) -> BatchColumns:
+        """`samples` is as `samples_of` returns it."""
+        gpu, at_ms, xid = samples["gpu"], samples["at_ms"], samples["xid"]
+        ends = np.cumsum(batches["count"], dtype=np.intp)
+        is_edge = np.ones(len(gpu) + 1, bool)
+        is_edge[1:-1] = (np.diff(gpu) != 1) | (at_ms[1:] != at_ms[:-1]) | (xid[1:] != xid[:-1])
+        is_edge[ends] = True
+        edges = np.flatnonzero(is_edge)
+        runs = {"gpu": gpu[edges[:-1]], "at_ms": at_ms[edges[:-1]], "xid": xid[edges[:-1]]}
+        return cls(
+            batches,
+            np.diff(np.searchsorted(edges, ends), prepend=0).astype("<u4"),
+            {"length": np.diff(edges).astype("<u4"), **runs},
+            {name: np.ascontiguousarray(samples[name]) for name in _VALUES},
+            gpu_ids,
+        )
 
     @classmethod
     def from_packed(cls, packed: bytes) -> BatchColumns:
@@ -71,11 +94,10 @@ class BatchColumns:
         order = np.lexsort((headers["sequence"], headers["agent"].view("S20")))
         starts, headers = starts[order], headers.take(order)
         counts, size = headers["count"].astype(np.intp), _PACKED_SAMPLE.itemsize
-        offsets = starts + _PACKED_HEADER.itemsize - (np.cumsum(counts) - counts) * size
-        offsets = np.repeat(offsets, counts) + np.arange(counts.sum()) * size
+        offsets = _ranges(starts + _PACKED_HEADER.itemsize, counts, size)
         rows = items_at(packed, offsets, _PACKED_SAMPLE)
         gpu_ids, gpus = _numbered(np.ascontiguousarray(rows["gpu"]))
-        return cls(
+        return cls.of(
             {name: headers[name] for name in _HEADER},
             {name: rows[name] for name in _SAMPLE} | {"gpu": gpus},
             gpu_ids,
@@ -88,37 +110,54 @@ class BatchColumns:
         roots = np.frombuffer(block.roots, "V32")
         read = _reader(block.samples)
         headers = {name: read(_HEADER[name], len(roots)) for name in _MEASURED}
-        count = int(headers["count"].sum())
-        rows = {name: read(kind, count) for name, kind in _SAMPLE.items()}
+        run_counts = read("<u4", len(roots))
+        run_count, count = int(run_counts.sum()), int(headers["count"].sum())
+        runs = {name: read(kind, run_count) for name, kind in _RUN.items()}
+        values = {name: read(kind, count) for name, kind in _VALUES.items()}
+        halves = values["energy_mj"].view("<u4").reshape(2, count)
+        values["energy_mj"] = np.stack(list(halves), axis=1).view("<u8").ravel()
         if block.signatures:
             read = _reader(block.signatures)
             headers |= {name: read(_HEADER[name], len(roots)) for name in _SIGNED}
-        return cls(
-            headers | {"samples_root": roots},
-            rows | {name: _by_value(rows[name]) for name in _BY_BYTE},
-            np.frombuffer(block.gpu_ids, "V32"),
-        )
+        gpu_ids = np.frombuffer(block.gpu_ids, "V32")
+        return cls(headers | {"samples_root": roots}, run_counts, runs, values, gpu_ids)
 
     def to_block(self) -> Block:
-        rows = self.samples | {name: _by_byte(self.samples[name]) for name in _BY_BYTE}
+        measured = [
+            *(self.batches[name] for name in _MEASURED),
+            self.run_counts,
+            *(self.runs[name] for name in _RUN),
+            self.values["busy_bps"],
+            self.values["billable_bps"],
+            *self.values["energy_mj"].view("<u4").reshape(-1, 2).T,
+        ]
         return Block(
             self.gpu_ids.tobytes(),
             self.batches["samples_root"].tobytes(),
-            _frame([*(self.batches[name] for name in _MEASURED), *map(rows.__getitem__, _SAMPLE)]),
+            _frame(measured),
             _frame([self.batches[name] for name in _SIGNED]),
         )
+
+    def samples_of(self, is_chosen: NDArray[np.bool_] | None = None) -> Columns:
+        """The samples of these batches, with the columns of `_SAMPLE`; default: of all."""
+        runs, values = self.runs, self.values
+        if is_chosen is not None and not is_chosen.all():
+            runs = rows_of(runs, _members(self.run_counts, is_chosen))
+            values = rows_of(values, _members(self.batches["count"], is_chosen))
+        lengths = runs["length"].astype(np.intp)
+        shared = {name: np.repeat(runs[name], lengths) for name in ("at_ms", "xid")}
+        return {"gpu": _ranges(runs["gpu"], lengths), **shared, **values}
 
     def to_packed(self, chosen: Iterable[bool] | None = None) -> bytes:
         """The batches for which `chosen` is true, packed and concatenated; default: all."""
         counts = self.batches["count"]
         mask = np.ones(len(self), bool) if chosen is None else np.fromiter(chosen, bool, len(self))
-        of_samples = np.repeat(mask, counts)
         headers = np.empty(int(mask.sum()), _PACKED_HEADER)
-        rows = np.empty(int(of_samples.sum()), _PACKED_SAMPLE)
+        rows = np.empty(int(counts[mask].sum()), _PACKED_SAMPLE)
         for name, column in self.batches.items():
             headers[name] = column[mask]
-        for name, column in self.samples.items():
-            rows[name] = self.gpu_ids[column[of_samples]] if name == "gpu" else column[of_samples]
+        for name, column in self.samples_of(mask).items():
+            rows[name] = self.gpu_ids[column] if name == "gpu" else column
         ends = np.cumsum(counts[mask]).tolist()
         return b"".join(
             headers[at : at + 1].tobytes() + rows[start:end].tobytes()
@@ -135,12 +174,16 @@ class BatchColumns:
         is_wanted = np.array([gpu_id in wanted for gpu_id in self.gpu_ids.tolist()], bool)
         found = np.zeros(len(self), bool)
         batch_of = np.repeat(np.arange(len(self)), self.batches["count"])
-        found[batch_of[is_wanted[self.samples["gpu"]]]] = True
+        found[batch_of[is_wanted[self.samples_of()["gpu"]]]] = True
         return found
 
 
 def rows_of(columns: Columns, positions: NDArray[Any]) -> Columns:
     return {name: column.take(positions) for name, column in columns.items()}
+
+
+def rows_where(columns: Columns, is_kept: NDArray[np.bool_]) -> Columns:
+    return columns if is_kept.all() else rows_of(columns, np.flatnonzero(is_kept))
 
 
 def items_at(data: bytes | memoryview, offsets: NDArray[Any], kind: np.dtype[Any]) -> NDArray[Any]:
@@ -184,14 +227,16 @@ def _numbered(ids: NDArray[np.void]) -> tuple[NDArray[np.void], NDArray[np.uint3
     return ids.take(firsts[order]), positions.take(numbers)
 
 
-def _by_byte(column: NDArray[Any]) -> NDArray[np.uint8]:
-    return np.ascontiguousarray(column).view(np.uint8).reshape(-1, column.itemsize).T
+def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> NDArray[np.intp]:
+    """`length` numbers from each start on, concatenated."""
+    shifts = starts - (np.cumsum(lengths) - lengths) * step
+    numbers: NDArray[np.intp] = np.repeat(shifts, lengths)
+    numbers += np.arange(0, len(numbers) * step, step)
+    return numbers
 
 
-def _by_value(stored: NDArray[Any]) -> NDArray[Any]:
-    """The inverse of `_by_byte`."""
-    planes = stored.view(np.uint8).reshape(stored.itemsize, -1)
-    values = np.zeros((len(stored), stored.itemsize), np.uint8)
-    for position in np.flatnonzero(planes.max(axis=1, initial=0)).tolist():
-        values[:, position] = planes[position]
-    return values.view(stored.dtype).ravel()
+def _members(sizes: NDArray[Any], is_chosen: NDArray[np.bool_]) -> NDArray[np.intp]:
+    """The positions in the chosen groups, of consecutive groups with these sizes."""
+    chosen = np.flatnonzero(is_chosen)
+    lengths = sizes.take(chosen).astype(np.intp)
+    return _ranges(np.cumsum(sizes, dtype=np.intp).take(chosen) - lengths, lengths)

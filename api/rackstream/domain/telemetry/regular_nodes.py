@@ -5,8 +5,8 @@ batches is one reading of all of them at a time of its own, no sample has an XID
 decreases. Its GPUs then cover the same time, and sums of their values give the sums of their
 figures. A node is named by the row of its first GPU in the roster.
 
-Nearly all samples are of regular nodes. They are examined block by block, while they are in the
-CPU's cache, and never joined.
+Nearly all samples are of regular nodes. A batch of theirs is one run of a block, and only the
+values of its samples are read.
 """
 
 from __future__ import annotations
@@ -17,13 +17,11 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from rackstream.domain.telemetry.blocks import BatchColumns, Columns, items_at, rows_of
+from rackstream.domain.telemetry.blocks import BatchColumns, Columns, items_at, rows_of, rows_where
 from rackstream.types import MAX_BATCH_SAMPLES
 
 # The sum of a batch's counters must fit 64 bits.
 _MAX_ENERGY_MJ: Final = 2**63 // MAX_BATCH_SAMPLES
-
-_SUMMED: Final = {"busy_bps": np.int64, "billable_bps": np.int64, "energy_mj": np.uint64}
 
 _Flags = NDArray[np.bool_]
 _Positions = NDArray[np.intp]
@@ -55,26 +53,26 @@ def merge_regular(
     rows = np.arange(len(table))
     is_first = np.append(True, table["agent"][1:] != table["agent"][:-1])[: len(table)]
     node_of = np.maximum.accumulate(np.where(is_first, rows, 0))
-    # The last size is that of an unknown GPU's node.
-    sizes = np.bincount(node_of, minlength=len(table) + 1)
-    found = list(_Part.all_of(parts, table["id"]))
-    batches = _joined([part.summed(sizes) for part in found])
-    is_reading, counts = batches.pop("is_reading"), batches.pop("count")
+    found = list(_Part.all_of(parts, table["id"], np.bincount(node_of, minlength=len(table))))
+    counts = np.concatenate([part.batches["count"] for part in parts])
+    readings = _joined([part.readings() for part in found])
+    is_other = np.ones(len(counts), bool)
+    is_other[readings["batch"]] = False
 
     def kept(samples: Columns) -> Columns:
         at_ms = np.minimum(samples.pop("at_ms"), np.uint64(window_ms.stop)).astype(np.int64)
         is_inside = (at_ms >= window_ms.start) & (at_ms < window_ms.stop)
         samples["at"] = (at_ms - window_ms.start).astype(np.int32)
         is_kept = is_inside & (samples["gpu"] >= 0) & is_chosen.take(samples["batch"])
-        return rows_of(samples, np.flatnonzero(is_kept))
+        return rows_where(samples, is_kept)
 
     def samples_of(is_wanted: _Flags) -> Columns:
         wanted = [part for part in found if is_wanted[part.batches].any()] or found[:1]
         return kept(_joined([part.unmerged(is_wanted[part.batches]) for part in wanted]))
 
-    readings = kept(rows_of(batches, np.flatnonzero(is_reading)))
+    readings = kept(readings)
     readings = rows_of(readings, _by_gpu_and_time(readings))
-    others = samples_of(~is_reading)
+    others = samples_of(is_other)
 
     is_regular = np.ones(len(table), bool)
     for terms in (table["from"], table["until"], table["interval"], is_admitted):
@@ -83,7 +81,7 @@ def merge_regular(
     is_regular[_out_of_step(found, counts, readings)] = False
     is_regular = is_regular[node_of]
 
-    readings = rows_of(readings, np.flatnonzero(is_regular.take(readings["gpu"])))
+    readings = rows_where(readings, is_regular.take(readings["gpu"]))
     is_merged = np.zeros(len(counts), bool)
     is_merged[readings["batch"]] = True
     return Merged(
@@ -94,59 +92,74 @@ def merge_regular(
 
 
 class _Part(NamedTuple):
-    """Batches with their positions among all. `rows`: in the roster, of its GPUs, or -1."""
+    """Batches with their positions among all.
+
+    Attributes:
+        rows: For each of its GPUs the row in the roster, or -1.
+        whole: For each of its GPUs that begins a node's GPUs, in their order, their number; else 0.
+    """
 
     columns: BatchColumns
     batches: slice
     rows: NDArray[np.int32]
+    whole: _Positions
 
     @classmethod
-    def all_of(cls, parts: Sequence[BatchColumns], ids: NDArray[np.void]) -> Iterator[_Part]:
+    def all_of(
+        cls, parts: Sequence[BatchColumns], ids: NDArray[np.void], sizes: _Positions
+    ) -> Iterator[_Part]:
+        """`sizes`: for each row, the number of GPUs of the node that it names, else 0."""
         # A block usually has the GPUs of the roster, or else those of the block before.
-        known, rows, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), 0
+        known, rows, whole, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), sizes, 0
         row_of: dict[bytes, int] = {}
         for part in parts:
             if (listed := part.gpu_ids.tobytes()) != known:
                 known = listed
                 row_of = row_of or {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
                 rows = np.array([row_of.get(it, -1) for it in part.gpu_ids.tolist()], np.int32)
-            yield cls(part, slice(start, start + len(part)), rows)
+                whole = np.append(sizes, 0).take(rows)
+                last = np.minimum(np.arange(len(rows)) + np.maximum(whole, 1), len(rows)) - 1
+                jumps = np.cumsum(np.diff(rows, prepend=0) != 1)
+                whole[jumps.take(last) != jumps] = 0
+            yield cls(part, slice(start, start + len(part)), rows, whole)
             start += len(part)
 
-    def summed(self, sizes: _Positions) -> Columns:
-        """For each batch with samples its first one, with the sums of `_SUMMED`, and whether it is
-        a whole node at one time and nothing unusual. `sizes`: a node's number of GPUs at its first
-        one, else 0."""
-        samples, counts = self.columns.samples, self.columns.batches["count"]
-        filled = np.flatnonzero(counts)
-        starts = (np.cumsum(counts, dtype=np.intp) - counts).take(filled)
-        gpu, at_ms = self.rows.take(samples["gpu"]), samples["at_ms"]
-        is_odd = np.zeros(len(gpu), bool)
-        is_odd[1:] = (np.diff(gpu) != 1) | (at_ms[1:] != at_ms[:-1])
-        is_odd[starts] = False
-        is_odd |= (samples["xid"] != 0) | (samples["energy_mj"] > np.uint64(_MAX_ENERGY_MJ))
-        is_reading = counts.take(filled) == sizes.take(gpu.take(starts))
-        is_reading[np.searchsorted(starts, np.flatnonzero(is_odd), "right") - 1] = False
+    def readings(self) -> Columns:
+        """The batches that are a whole node at one time and nothing unusual, as samples of its
+        first GPU, with the sums of the values."""
+        runs, values = self.columns.runs, self.columns.values
+        run_counts, gpus = self.columns.run_counts, runs["gpu"].astype(np.intp)
+        ends = np.cumsum(runs["length"], dtype=np.intp)
+        is_whole = (runs["length"] == self.whole.take(gpus)) & (runs["xid"] == 0)
+        large = np.flatnonzero(values["energy_mj"] > np.uint64(_MAX_ENERGY_MJ))
+        is_whole[np.searchsorted(ends, large, "right")] = False
 
-        firsts = rows_of({"gpu": gpu, "at_ms": at_ms, "xid": samples["xid"]}, starts)
-        sums = {
-            name: np.add.reduceat(samples[name], starts, dtype=_SUMMED[name]) for name in _SUMMED
+        batch = np.flatnonzero(run_counts == 1)
+        run = np.cumsum(run_counts, dtype=np.intp).take(batch) - 1
+        is_reading = is_whole.take(run)
+        batch, run = batch[is_reading], run[is_reading]
+        return {
+            "gpu": self.rows.take(gpus.take(run)),
+            "at_ms": runs["at_ms"].take(run),
+            "xid": np.zeros(len(run), np.uint16),
+            "batch": batch + self.batches.start,
+            "busy_bps": _sums(values["busy_bps"], ends).take(run).view(np.int64),
+            "billable_bps": _sums(values["billable_bps"], ends).take(run).view(np.int64),
+            "energy_mj": _sums(values["energy_mj"], ends).take(run),
         }
-        found = firsts | sums | {"is_reading": is_reading}
-        if len(filled) < len(counts):
-            for name, column in found.items():
-                found[name] = np.zeros(len(counts), column.dtype)
-                found[name][filled] = column
-        return found | {"count": counts, "batch": np.arange(self.batches.start, self.batches.stop)}
 
     def unmerged(self, is_wanted: _Flags) -> Columns:
         """The samples of these batches."""
-        counts, wanted = self.columns.batches["count"], np.flatnonzero(is_wanted)
-        sizes = counts.take(wanted).astype(np.intp)
-        shifts = np.cumsum(counts, dtype=np.intp).take(wanted) - np.cumsum(sizes)
-        samples = rows_of(self.columns.samples, np.repeat(shifts, sizes) + np.arange(sizes.sum()))
-        batch = np.repeat(wanted + self.batches.start, sizes)
+        samples, wanted = self.columns.samples_of(is_wanted), np.flatnonzero(is_wanted)
+        batch = np.repeat(wanted + self.batches.start, self.columns.batches["count"].take(wanted))
         return samples | {"gpu": self.rows.take(samples["gpu"]), "batch": batch}
+
+
+def _sums(values: NDArray[Any], ends: _Positions) -> NDArray[np.uint64]:
+    """The sums, modulo 2⁶⁴, of the consecutive groups that end before these positions."""
+    sums: NDArray[np.uint64] = np.cumsum(values, dtype=np.uint64).take(ends - 1)
+    sums[1:] -= sums[:-1].copy()
+    return sums
 
 
 def _joined(parts: Sequence[Columns]) -> Columns:
@@ -160,7 +173,7 @@ def _by_gpu_and_time(samples: Columns) -> _Positions:
 def _out_of_step(parts: Sequence[_Part], counts: NDArray[Any], readings: Columns) -> _Positions:
     """The nodes with two readings at one time, or with a counter that decreases. `readings`: by
     node and time."""
-    energy = np.concatenate([part.columns.samples["energy_mj"] for part in parts]).view(np.uint8)
+    energy = np.concatenate([part.columns.values["energy_mj"] for part in parts]).view(np.uint8)
     starts = (np.cumsum(counts, dtype=np.intp) - counts).take(readings["batch"])
     node, at, sizes = readings["gpu"], readings["at"], counts.take(readings["batch"])
     nodes = [node[1:][(node[1:] == node[:-1]) & (at[1:] == at[:-1])]]

@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hash_arrays import keccak256_array
 from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.merkle_forest import merkle_roots
-from rackstream.domain.telemetry.blocks import BatchColumns, Columns, rows_of
+from rackstream.domain.telemetry.blocks import BatchColumns, Columns, rows_of, rows_where
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
 from rackstream.domain.telemetry.figures import LOOKBACK_MS, Measured
 from rackstream.domain.telemetry.regular_nodes import merge_regular
@@ -89,7 +89,7 @@ def close_shard(
     )
     is_used = np.zeros(len(is_chosen), bool)
     is_used[samples["batch"]] = True
-    samples = rows_of(samples, np.flatnonzero(is_admitted.take(samples["gpu"])))
+    samples = rows_where(samples, is_admitted.take(samples["gpu"]))
     samples = _canonical(samples, table["id"], origin_ms)
 
     periods, available_ms = _measure(table, stand_ins, samples, origin_ms, draining_xids)

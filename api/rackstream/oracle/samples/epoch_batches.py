@@ -25,6 +25,8 @@ class EpochBatches:
         self._manifests = manifests
         self._store = store
         self._agents: dict[ClusterId, tuple[Epoch, frozenset[bytes]]] = {}
+        # Several loops ask as soon as an epoch ends, and a million GPUs take half a second.
+        self._listing = asyncio.Lock()
 
     async def are_closed(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
         """Whether a proposer can stop waiting for samples: every agent with a GPU in service has
@@ -70,6 +72,9 @@ class EpochBatches:
         known = self._agents.get(cluster_id)
         if known is None or known[0] != epoch:
             roster = await self._manifests.roster(cluster_id, epoch)
-            agents = await asyncio.to_thread(roster.agents, *epoch_window_ms(epoch))
-            known = self._agents[cluster_id] = (epoch, agents)
+            async with self._listing:
+                known = self._agents.get(cluster_id)
+                if known is None or known[0] != epoch:
+                    agents = await asyncio.to_thread(roster.agents, *epoch_window_ms(epoch))
+                    known = self._agents[cluster_id] = (epoch, agents)
         return known[1]

@@ -12,6 +12,7 @@ import zlib
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
+from itertools import repeat
 from operator import itemgetter
 from typing import Any, Final, LiteralString
 
@@ -44,18 +45,20 @@ select id, cluster_id, received_at_ms, substring(packed from %(root_at)s for 32)
 where cluster_id = any(%(clusters)s::bigint[]) and
 """
 
-# Blocks of a shard usually have the same GPUs. The query returns each list of ids only once.
+# A row for each block, and one with each shard's other batches. Blocks of a shard usually have the
+# same GPUs, and each list of ids is returned only once. A `group by` would sort whole batches.
 _OF_SHARDS: Final = f"""
-select shard::int, 'block', last_at_ms, samples, gpus_digest,
+select shard::int, last_at_ms, samples, null::bytea[], null::bigint[], gpus_digest,
     case when row_number() over (partition by gpus_digest) = 1 then gpu_ids end,
     roots, case when %(signed)s then signatures else '' end, id
 from blocks where cluster_id = %(cluster)s and shard = any(%(shards)s::int[]) and {_OVERLAPS}
 union all
-select get_byte(agent, 0), case when body is null then 'packed' else 'json' end,
-    min(received_at_ms), coalesce(string_agg(packed, ''), body), null, null, null, null, null
-from batches
-where cluster_id = %(cluster)s and get_byte(agent, 0) = any(%(shards)s::int[]) and {_OVERLAPS}
-group by 1, body
+select shard, 0, unfolded.*, null, null, null, null, null
+from unnest(%(shards)s::int[]) shard, lateral (
+    select string_agg(packed, ''), array_agg(body) filter (where body is not null),
+        array_agg(received_at_ms) filter (where body is not null)
+    from batches where cluster_id = %(cluster)s and get_byte(agent, 0) = shard and {_OVERLAPS}
+) unfolded
 """  # noqa: S608
 
 INSERT_BLOCK: Final = """
@@ -162,17 +165,19 @@ class BatchStore:
         rows = await self._window(
             _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )
-        gpu_ids = {digest: ids for _, _, _, _, digest, ids, *_ in rows if ids is not None}
+        gpu_ids = {digest: ids for *_, digest, ids, _, _, _ in rows if ids is not None}
         blocks: defaultdict[int, list[Block]] = defaultdict(list)
-        packed: defaultdict[int, list[bytes]] = defaultdict(list)
-        for shard, kind, at_ms, data, digest, _, roots, *rest in sorted(rows, key=itemgetter(2)):
-            if kind == "block":
-                blocks[shard].append(Block(gpu_ids[digest], roots, data, *rest))
-            elif kind == "json":
-                packed[shard].append(await asyncio.to_thread(packed_row, None, data, at_ms))
+        packed: dict[int, bytes] = {}
+        for row in sorted(rows, key=itemgetter(1)):
+            shard, _, data, bodies, arrivals, digest, _, roots, signatures, block_id = row
+            if block_id is not None:
+                blocks[shard].append(Block(gpu_ids[digest], roots, data, signatures, block_id))
+            elif bodies:
+                earlier = map(packed_row, repeat(None), bodies, arrivals)
+                packed[shard] = await asyncio.to_thread(b"".join, earlier) + (data or b"")
             else:
-                packed[shard].append(data)
-        return {shard: StoredBatches(blocks[shard], b"".join(packed[shard])) for shard in shards}
+                packed[shard] = data or b""
+        return {shard: StoredBatches(blocks[shard], packed[shard]) for shard in shards}
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
         """The number of samples that `of_shards` returns, by shard. Each new batch adds to it."""
@@ -215,20 +220,22 @@ class BatchStore:
         """The agents that have declared that they sent all samples up to `at_ms`. With
         `gapless_from_ms`, only those of which no batch since then is missing."""
         rows = await self._fetch(
-            "select cluster_id, agent, case when length(runs) > %(one)s then runs end from agents"
-            " where cluster_id = any(%(clusters)s::bigint[]) and through_ms >= %(at)s",
+            "select cluster_id, case when length(runs) > %(one)s then runs end,"
+            " string_agg(agent, '') from agents"
+            " where cluster_id = any(%(clusters)s::bigint[]) and through_ms >= %(at)s"
+            " group by 1, 2",
             clusters=list(clusters),
             at=at_ms,
             one=RUN_BYTES,
         )
         found: dict[ClusterId, set[bytes]] = {cluster_id: set() for cluster_id in clusters}
-        for cluster_id, agent, runs in rows:
+        for cluster_id, runs, agents in rows:
             if (
                 runs is None
                 or gapless_from_ms is None
                 or Sequences.unpack(runs, 0).progress(gapless_from_ms).through_ms >= at_ms
             ):
-                found[cluster_id].add(agent)
+                found[cluster_id].update(agents[at : at + 20] for at in range(0, len(agents), 20))
         return found
 
     async def oldest_unfolded(

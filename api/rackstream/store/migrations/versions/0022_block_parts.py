@@ -48,18 +48,32 @@ def upgrade() -> None:
 def _parts(data: bytes) -> dict[str, bytes]:
     """`data` is one frame: three sizes, the GPUs' ids, the batches' columns, and the samples'."""
     content = BytesIO(zstandard.decompress(data))
-    batches, _, gpus = struct.unpack("<III", content.read(12))
+    batches, count, gpus = struct.unpack("<III", content.read(12))
     gpu_ids = content.read(32 * gpus)
     counts, before, arrivals, sources, roots, signatures = (
         content.read(size * batches) for size in (4, 4 + 20 + 8 + 8, 8, 1, 32, 65)
     )
+    numbers, times, busy, billable, energy, xids = (
+        content.read(size * count) for size in (4, 8, 2, 2, 8, 2)
+    )
+    # Each sample becomes a run of its own.
+    runs = struct.pack("<I", 1) * count + _words(numbers) + times + xids
+    values = busy + billable + _words(energy[: 4 * count]) + _words(energy[4 * count :])
     compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
     return {
         "gpu_ids": gpu_ids,
         "roots": roots,
-        "samples": compress(counts + arrivals + content.read()),
+        "samples": compress(counts + arrivals + counts + runs + values),
         "signatures": compress(before + sources + signatures),
     }
+
+
+def _words(planes: bytes) -> bytes:
+    """Words of four bytes, from all their first bytes, then all second ones, and so on."""
+    words, count = bytearray(len(planes)), len(planes) // 4
+    for at in range(4):
+        words[at::4] = planes[at * count : (at + 1) * count]
+    return bytes(words)
 
 
 def downgrade() -> None:
