@@ -16,7 +16,15 @@ import pytest_asyncio
 from ape import chain, networks
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
-from playwright.async_api import Browser, ConsoleMessage, Page, Route, async_playwright, expect
+from playwright.async_api import (
+    Browser,
+    ConsoleMessage,
+    Locator,
+    Page,
+    Route,
+    async_playwright,
+    expect,
+)
 
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
@@ -213,3 +221,9 @@ async def open_page(
     assert not visits.elsewhere
     if not visits.is_server_down:
         assert not visits.complaints
+
+
+async def follow(link: Locator) -> None:
+    """Click a link, and wait until the next page's scripts have run."""
+    async with link.page.expect_navigation():
+        await link.click()

@@ -13,7 +13,7 @@ from playwright.async_api import Route, expect
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.domain.payments.api_key import ApiKey
-from tests.browser.conftest import HOSTILE_NAME, Market, OpenPage
+from tests.browser.conftest import HOSTILE_NAME, Market, OpenPage, follow
 from tests.browser.test_pages import check_looks
 from tests.support.browser_wallet import BrowserWallet
 from tests.support.marketplace import FUNDS, Marketplace, open_marketplace
@@ -70,7 +70,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(
     terms = (8, 2 * USD, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
     place.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
     page = await open_page("/market")
-    await page.click("a[href^='/rent?offer=']")
+    await follow(page.locator("a[href^='/rent?offer=']").first)
     await page.get_by_label("GPUs", exact=True).fill("2")
     await page.get_by_label("Hours").fill("10")
     await page.get_by_label("SSH public key").fill(SSH_KEY[:-4])
@@ -87,7 +87,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_end(
         place.leases.setKey.encode_input(1, SSH_KEY.encode()).to_0x_hex()
     )
 
-    await page.click("text=Open lease 1")
+    await follow(page.locator("text=Open lease 1").first)
     await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
     await page.click("text=End the lease early")
     await expect(page.locator("#access .note")).to_contain_text("Its refund is $36.00")
@@ -99,7 +99,7 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(
 ) -> None:
     payments, mira = place.scenario.system.payments, place.mira
     page = await open_page("/keys")
-    await page.click("text=Show my keys")
+    await follow(page.locator("text=Show my keys").first)
     await page.fill("#deposit", "25")
     await page.press("#deposit", "Enter")
     await expect(page.locator("#balance")).to_contain_text("Your balance is $25.00.")

@@ -81,7 +81,7 @@ async def test_claim__recovered_wallet__names_the_one_that_replaced_it(
         share.recover.encode_input(holder, newcomer),
     ):
         order = {"from": enforcement, "to": share.address, "data": data.to_0x_hex()}
-        provider.make_request("eth_sendTransaction", [order])
+        provider.make_request("eth_sendTransactionSync", [order])
 
     for action in ("claim?clusters=1", f"payee?clusters=1&payee={holder.address}"):
         words = await _refusal(server, f"/portfolio/{holder.address}/{action}", 409)

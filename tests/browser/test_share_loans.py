@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from playwright.async_api import Page, expect
 
-from tests.browser.conftest import SCREENSHOTS, Market, OpenPage, Visits
+from tests.browser.conftest import SCREENSHOTS, Market, OpenPage, Visits, follow
 from tests.browser.test_pages import LOOKS, faults
 from tests.support.browser_wallet import BrowserWallet
 from tests.support.marketplace import Marketplace, open_marketplace
@@ -48,7 +48,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
 ) -> None:
     ada, ben, mira = place.ada, place.ben, place.mira
     page = await open_page("/cluster/1/market")
-    await page.get_by_role("link", name="Loans against shares").click()
+    await follow(page.get_by_role("link", name="Loans against shares"))
     wallet.accounts = [mira.address]
     await _submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
 
@@ -58,7 +58,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
     await asyncio.to_thread(admit_wallet, place)
     await _submit(page, "borrow", "The borrower received $7,500.00, and 600 shares")
 
-    await page.click("#loans th a")
+    await follow(page.locator("#loans th a").first)
     wallet.accounts = [mira.address]
     await _submit(page, "call", "The lender called the loan")
     # The outcome stays, and its button goes.
@@ -74,7 +74,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
 
     pass_days(7)
     await page.goto("/cluster/1/market")
-    await page.get_by_role("link", name="Buy at $90.00").click()
+    await follow(page.get_by_role("link", name="Buy at $90.00"))
     wallet.accounts = [ben.address]
     await _submit(page, "buy", "100 shares would pass", shares="50")
     wallet.accounts = [place.cy.address]
@@ -82,7 +82,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(
 
     await page.goto(f"/portfolio/{ada.address}")
     await expect(page.locator(".notice")).to_contain_text("are being auctioned")
-    await page.get_by_role("link", name="Repay the loan").click()
+    await follow(page.get_by_role("link", name="Repay the loan"))
     wallet.accounts = [ada.address]
     await _submit(page, "repay", "are left", dollars="500")
     await _submit(page, "repay", "The loan is repaid", dollars="")

@@ -26,7 +26,7 @@ def _freeze(market: Market, holder: AccountAPI, cluster_id: int = 1) -> None:
     provider.make_request("anvil_setBalance", [enforcement, hex(10**18)])
     data = share.setFrozenTokens.encode_input(holder, ALL).to_0x_hex()
     order = {"from": enforcement, "to": share.address, "data": data}
-    provider.make_request("eth_sendTransaction", [order])
+    provider.make_request("eth_sendTransactionSync", [order])
 
 
 async def test_claim__everywhere__says_what_the_chain_paid(

@@ -23,8 +23,8 @@ from tests.chaos.fault import Fault, Replaying
 from tests.chaos.schedule import DURING, REPORTED, REPORTERS, SETTLING, Drawing
 from tests.chaos.system import System
 from tests.support.own_node import Node
+from tests.support.ports import standing_ports
 from tests.support.relay import Behaviour, Forward, Message, honest
-from tests.support.reporting import standing_ports
 
 REORG_BLOCKS: Final = 3
 SKEW_SECONDS: Final = 300

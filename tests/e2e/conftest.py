@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import os
-import random
 import signal
-import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -146,21 +143,6 @@ def start(tmp_path: Path) -> Iterator[Start]:
         if command.process.poll() is None:
             command.process.send_signal(signal.SIGTERM)
             command.process.wait(60)
-
-
-def consecutive_ports(count: int) -> int:
-    """The first of so many free ports in a row, from where no connection takes one by itself."""
-    while True:
-        first = random.randrange(20_000, 30_000)
-        if all(_is_free(port) for port in range(first, first + count)):
-            return first
-
-
-def _is_free(port: int) -> bool:
-    with socket.socket() as probe, suppress(OSError):
-        probe.bind(("127.0.0.1", port))
-        return True
-    return False
 
 
 def end_and_look(command: Command, number: int, seconds: float = 60) -> tuple[int, list[int]]:

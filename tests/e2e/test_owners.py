@@ -13,9 +13,10 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
 from rackstream.types import LOCAL_CHAIN_ID
-from tests.browser.conftest import DESKTOP, chromium_path
+from tests.browser.conftest import DESKTOP, chromium_path, follow
 from tests.browser.test_pages import check_looks
-from tests.e2e.conftest import ROOT, consecutive_ports
+from tests.e2e.conftest import ROOT
+from tests.support.ports import standing_ports
 
 DAY = 86_400
 PATIENCE_MS = 180_000
@@ -46,16 +47,22 @@ class Visit:
         assert outcome in await ended.inner_text()
 
     def days_later(self, days):
-        rpc(self.port, "evm_increaseTime", days * DAY + 60)
-        rpc(self.port, "evm_mine")
+        def now():
+            return int(rpc(self.port, "eth_getBlockByNumber", "latest", False)["timestamp"], 16)
+
+        later = now() + days * DAY + 60
+        # `up` sets the time of blocks too, which can undo a jump.
+        while (missing := later - now()) > 0:
+            rpc(self.port, "evm_increaseTime", missing)
+            rpc(self.port, "evm_mine")
 
 
 @pytest.mark.chaos
 async def test_up__holder_and_lender_in_a_browser__operator_is_dismissed_and_lender_outbid(
     start, tmp_path
 ):
-    port, till, records = consecutive_ports(1), consecutive_ports(3), tmp_path / "deployments"
-    ports = {"anvil": port, "reporter": consecutive_ports(4), "gateway": till, "web": till + 2}
+    port, till, records = standing_ports(1)[0], standing_ports(3)[0], tmp_path / "deployments"
+    ports = {"anvil": port, "reporter": standing_ports(4)[0], "gateway": till, "web": till + 2}
     arguments = [f"--{name}-port={number}" for name, number in ports.items()]
     executable, web = chromium_path(), f"http://127.0.0.1:{till + 2}"
     up = start("up", [*arguments, f"--deployments={records}"])
@@ -89,7 +96,7 @@ async def dismiss_operator(visit, up, platform):
     visit.days_later(3)
     await visit.open(holder, f"/portfolio/{holder.address}")
     await check_looks(page, "portfolio-votes")
-    await page.get_by_role("link", name="Vote in cluster 1").click()
+    await follow(page.get_by_role("link", name="Vote in cluster 1"))
     await visit.press("Vote for", "votes count: for")
     await expect(page.locator(".proposal dd").first).to_have_text("400,000")
     await check_looks(page, "votes")

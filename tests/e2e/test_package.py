@@ -24,8 +24,9 @@ from ape import chain
 from rackstream.kit.processes import is_answering
 from scripts._toolchain.environment import SUPPORTED, version_of
 from scripts._toolchain.packages import pip_settings, uv_variables
-from tests.e2e.conftest import Command, consecutive_ports
+from tests.e2e.conftest import Command
 from tests.support.model_servers import installed_servers
+from tests.support.ports import standing_ports
 from tests.support.selling import until
 from tests.unit.agent import nvml_stand_in
 
@@ -86,6 +87,8 @@ def installed(
     pip = [sys.executable, "-m", "pip", "config", "list"]
     listing = subprocess.run(pip, capture_output=True, text=True, check=True).stdout
     uv = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--no-config"]
+    # As pip does, where this machine has several indexes.
+    uv += ["--index-strategy", "unsafe-best-match"]
     subprocess.run(
         [*uv, "--python", str(environment / "bin" / "python"), *options, f"{wheel}{extras}"],
         env={**uv_variables(pip_settings(listing)), **os.environ},
@@ -161,18 +164,13 @@ def test_install__other_supported_python__imports_every_service(
     imported = services.run("python", "-c", program)
     assert imported.returncode == 0, imported.stderr
     assert int(imported.stdout) > 100
-    for service in (
-        "agent",
-        "audit",
-        "client",
-        "gateway",
-        "keeper",
-        "ngram",
-        "oracle",
-        "statement",
-        "web",
-    ):
-        assert services.run("rackstream", service, "--help").returncode == 0
+    names = "agent audit client gateway keeper ngram oracle statement web"
+    program = (
+        "import sys; from rackstream.__main__ import main;"
+        "sys.exit([name for name in sys.argv[1:] if main([name, '--help'])] or 0)"
+    )
+    helped = services.run("python", "-c", program, *names.split())
+    assert helped.returncode == 0, helped.stderr
     refused = services.run("rackstream", "scenario")
     assert (refused.returncode, len(refused.stderr.splitlines())) == (2, 1)
     assert "needs the package ape" in refused.stderr
@@ -250,7 +248,7 @@ def test_demo__installed__ends_well_in_an_empty_folder(full: Installation) -> No
 def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(
     full: Installation, tmp_path: Path
 ) -> None:
-    anvil, reporter, gateway, web, llama = map(consecutive_ports, (1, 4, 2, 1, 1))
+    anvil, reporter, gateway, web, llama = (standing_ports(n)[0] for n in (1, 4, 2, 1, 1))
     ports = {"anvil": anvil, "reporter": reporter, "gateway": gateway, "web": web}
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]
     arguments += [f"--model-server=http://127.0.0.1:{llama}/v1", "--input-price=2"]

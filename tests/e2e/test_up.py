@@ -28,8 +28,9 @@ from rackstream.dev.localnet.cluster_setup import MODEL
 from rackstream.dev.localnet.customers.leases import bill_usd6
 from rackstream.kit.processes import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-from tests.e2e.conftest import ROOT, Command, Start, consecutive_ports, end_and_look
+from tests.e2e.conftest import ROOT, Command, Start, end_and_look
 from tests.e2e.visitor import invest_ask_and_claim
+from tests.support.ports import standing_ports
 
 
 def _get(url: str) -> dict[str, Any]:
@@ -95,8 +96,8 @@ def _assert_place_to_try(up: Command, web: str) -> None:
 def test_up__until_interrupted__serves_recovers_and_leaves_nothing(
     start: Start, tmp_path: Path
 ) -> None:
-    anvil_port = consecutive_ports(1)
-    first, till = consecutive_ports(4), consecutive_ports(3)
+    anvil_port = standing_ports(1)[0]
+    first, till = standing_ports(4)[0], standing_ports(3)[0]
     records = tmp_path / "deployments"
     up = start(
         "up",
@@ -113,9 +114,9 @@ def test_up__until_interrupted__serves_recovers_and_leaves_nothing(
             str(records),
         ],
     )
-    up.wait_until("the second hour", lambda: up.text().count("catching up") == 2, 120)
+    up.wait_until("the second hour", lambda: up.text().count("catching up") >= 2)
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
-    up.wait_until("everything up", lambda: "everything is running" in up.text(), 180)
+    up.wait_until("everything up", lambda: "everything is running" in up.text())
 
     asyncio.run(invest_ask_and_claim(f"http://127.0.0.1:{till + 2}"))
 
@@ -201,8 +202,8 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, int]:
 async def test_up__started_again__continues_after_days_and_after_a_crash(
     start: Start, tmp_path: Path
 ) -> None:
-    anvil_port, first = consecutive_ports(1), consecutive_ports(4)
-    till, records = consecutive_ports(3), tmp_path / "deployments"
+    anvil_port, first = standing_ports(1)[0], standing_ports(4)[0]
+    till, records = standing_ports(3)[0], tmp_path / "deployments"
     ports = {"anvil": anvil_port, "reporter": first, "gateway": till, "web": till + 2}
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]
     arguments.append(f"--deployments={records}")

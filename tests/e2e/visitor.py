@@ -25,6 +25,7 @@ async def invest_ask_and_claim(url: str) -> None:
     async def click(target: Locator) -> None:
         clicks.append(target)
         await target.click()
+        await target.page.wait_for_load_state()
 
     expect.set_options(timeout=PATIENCE_MS)
     async with async_playwright() as playwright:

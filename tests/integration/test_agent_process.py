@@ -244,7 +244,7 @@ def test_main__no_gpu_for_too_long__exits_with_1_and_is_not_ready_before(
 ) -> None:
     port, no_exporter = free_ports(2)
     url = f"http://127.0.0.1:{no_exporter}/metrics"
-    process = start(SOURCE="dcgm", DCGM_URL=url, EXIT_AFTER_S="3", PORT=str(port))
+    process = start(SOURCE="dcgm", DCGM_URL=url, EXIT_AFTER_S="10", PORT=str(port))
     answer = None
 
     def answers() -> bool:

@@ -6,8 +6,11 @@ The tests share the processes. Each continues with the next epoch and leaves all
 from __future__ import annotations
 
 import asyncio
+import os
 import random
+import signal
 from collections.abc import AsyncIterator
+from contextlib import ExitStack
 
 import pytest
 import pytest_asyncio
@@ -343,9 +346,13 @@ async def test_report__report_removed_by_a_reorganisation__reported_again(world:
     await asyncio.to_thread(world.anvil.checkpoint)
     await world.send(epoch_batches(world.stage, epoch))
     await assert_counted_once(world, epoch)
-    await asyncio.to_thread(world.anvil.stop)
-    await asyncio.to_thread(world.anvil.start)
-    assert await next_epoch(world) == epoch
+    with ExitStack() as paused:
+        for reporter in world.reporters:
+            os.kill(reporter._program.pid, signal.SIGSTOP)
+            paused.callback(os.kill, reporter._program.pid, signal.SIGCONT)
+        await asyncio.to_thread(world.anvil.stop)
+        await asyncio.to_thread(world.anvil.start)
+        assert await next_epoch(world) == epoch
     await assert_counted_once(world, epoch)
 
 

@@ -20,13 +20,14 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.kit.processes import service_environment
 from rackstream.types import LOCAL_CHAIN_ID
+from tests.support.ports import standing_ports
 from tests.support.reporting import (
     CLUSTER,
     FIRST_EPOCH,
     ReporterProcess,
     opened,
-    standing_ports,
 )
+from tests.support.selling import unmined
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -60,6 +61,7 @@ class Keepers:
             **{f"RACKSTREAM_KEEPER_{name.upper()}": str(it) for name, it in settings.items()},
         )
         log = self.world.folder / f"{account.name}.log"
+        log.unlink(missing_ok=True)
         keeper = ReporterProcess(account, port, environment, log)
         keeper._program = keeper._of("rackstream.keeper")
         keeper._program.launch()
@@ -286,11 +288,14 @@ async def test_keeper__block_of_its_distribution_taken_back__distributes_again(k
     keeper = keepers.start(KEEPERS[0], turn_s=0)
 
     async def has_recorded():
-        return '"state": "mined"' in keeper.log().rpartition('"event": "started"')[2]
+        # An earlier test may have left a transaction to record.
+        _, is_sent, since = keeper.log().rpartition("transaction sent")
+        return bool(is_sent) and '"state": "mined"' in since
 
     await keepers.world.until(has_recorded, "mined")
-    assert rpc(port, "evm_revert", before)
-    assert await keepers.undistributed() == 10 * USD
+    with unmined(port):
+        assert rpc(port, "evm_revert", before)
+        assert await keepers.undistributed() == 10 * USD
     await keepers.all_distributed()
 
 

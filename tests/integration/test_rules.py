@@ -117,8 +117,9 @@ async def test_report__epoch_before_the_switch_over_reported_after_it__by_versio
     assert await world.oracle.next_epoch(CLUSTER) == FIRST_EPOCH
     for reporter in killed:
         reporter.start()
+    # The next epoch may be reported already too.
     reading = await world.reported(FIRST_EPOCH)
-    assert reading.available_gpu_seconds == GPU_SECONDS
+    assert reading.available_gpu_seconds == (reading.epoch - FIRST_EPOCH + 1) * GPU_SECONDS
 
 
 async def test_report__from_the_switch_over_on__by_version_3(world: World) -> None:

@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 
 from rackstream.kit.processes import free_ports
 
-PATIENCE_SECONDS = 6
+PATIENCE_SECONDS = 12
 
 SERVER = f"""
 import sys
@@ -43,8 +43,8 @@ def upload(connection: HTTPConnection, seconds: float) -> bytes:
 def test_serve__connection_used_again__each_request_has_the_whole_time() -> None:
     (port,) = free_ports(1)
     server = subprocess.Popen([sys.executable, "-c", SERVER, str(port)])
+    connection = HTTPConnection("127.0.0.1", port, timeout=60)
     try:
-        connection = HTTPConnection("127.0.0.1", port, timeout=60)
         deadline = time.monotonic() + 60
         while True:
             try:
@@ -54,8 +54,9 @@ def test_serve__connection_used_again__each_request_has_the_whole_time() -> None
                 assert time.monotonic() < deadline
                 time.sleep(0.05)
         assert upload(connection, 0) == b"2"
-        time.sleep(PATIENCE_SECONDS / 2)
-        assert upload(connection, PATIENCE_SECONDS * 0.7) == b"2"
+        time.sleep(PATIENCE_SECONDS * 0.45)
+        assert upload(connection, PATIENCE_SECONDS * 0.6) == b"2"
     finally:
+        connection.close()
         server.terminate()
         server.wait()

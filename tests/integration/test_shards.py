@@ -19,6 +19,7 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.samples import sample_leaf
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import CLOSE_SECONDS, Epoch
+from tests.support.ports import standing_ports
 from tests.support.reporting import (
     AGENTS,
     CLUSTER,
@@ -33,7 +34,6 @@ from tests.support.reporting import (
     proposer,
     sample_root_of,
     samples_of,
-    standing_ports,
 )
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

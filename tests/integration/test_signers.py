@@ -254,7 +254,7 @@ async def test_possession__remote_signer__proves_the_key(world: World, relay: Re
     done = await asyncio.to_thread(
         subprocess.run,
         [sys.executable, "-m", "rackstream.oracle", "possession", "--operator", operator],
-        env=remote.environment,
+        env=remote.environment | {"RACKSTREAM_ORACLE_SIGNER_TIMEOUT_S": "30"},
         cwd=ROOT,
         capture_output=True,
         text=True,

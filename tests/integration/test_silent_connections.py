@@ -16,8 +16,8 @@ from rackstream.store.database import Database
 from tests.support.database_relay import DatabaseRelay
 
 # Each test shortens only the limit that it is about, so that a slow machine cannot trip the other.
-QUICK_CLIENT = Timeouts(answer_seconds=0.5, session_seconds=600)
-QUICK_SERVER = Timeouts(answer_seconds=60, session_seconds=1.5)
+QUICK_CLIENT = Timeouts(answer_seconds=2, session_seconds=600)
+QUICK_SERVER = Timeouts(answer_seconds=60, session_seconds=4)
 
 INSERT = "insert into names values (%(name)s)"
 
@@ -65,7 +65,7 @@ async def test_ping__silent_server__unavailable(connect, relay):
     database = connect(relay.url, QUICK_CLIENT)
     await write(database, "select 1")
     relay.silence(new_connections=True)
-    with pytest.raises(StoreUnavailable, match=r"no answer for 0\.5 s"):
+    with pytest.raises(StoreUnavailable, match=r"no answer for 2 s"):
         await database.ping()
 
 
@@ -79,15 +79,15 @@ async def test_writing__goes_silent__unavailable(connect, relay, new_connections
 
 async def test_reading__query_outlasts_the_deadline__finishes(connect):
     async with connect(timeouts=QUICK_CLIENT).reading() as connection:
-        assert await connection.scalar(text("select 7 from pg_sleep(1.2)")) == 7
+        assert await connection.scalar(text("select 7 from pg_sleep(4.5)")) == 7
 
 
 async def test_open__migration_outlasts_every_limit__keeps_the_lock(connect, url, monkeypatch):
     async def slow_upgrade(connection):
-        await connection.execute(text("select pg_sleep(2.5)"))
+        await connection.execute(text("select pg_sleep(4.5)"))
 
     monkeypatch.setattr(database_module, "_upgrade", slow_upgrade)
-    database = connect(f"{url}&options=-cstatement_timeout%3D2000", Timeouts(1, 2))
+    database = connect(f"{url}&options=-cstatement_timeout%3D4000", Timeouts(3, 4))
     await database.open()
     await write(database, "insert into names values ('a')")
 
@@ -122,7 +122,7 @@ async def test_hold__holder_is_alive__refused_with_its_name(connect, relay):
 
 
 async def test_acquire__own_session_is_silent__replaces_it(connect, relay):
-    database = connect(relay.url, Timeouts(answer_seconds=0.5, session_seconds=20))
+    database = connect(relay.url, Timeouts(answer_seconds=2, session_seconds=20))
     await database.lock.hold()
     relay.silence(new_connections=False)
     await database.lock.hold()

@@ -15,7 +15,7 @@ import pytest
 
 from rackstream.access.ssh_sandbox import gpu_devices
 from rackstream.domain.leases.ssh_key import parse_ssh_key
-from tests.support.reporting import standing_ports
+from tests.support.ports import standing_ports
 
 
 def run(*command, **options):

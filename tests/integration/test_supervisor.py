@@ -171,11 +171,11 @@ def test_run_stopped_by_signals__any_of_them__cancels(
 
     async def main() -> None:
         try:
-            await asyncio.sleep(5)
+            threading.Timer(0.1, os.kill, (os.getpid(), number)).start()
+            await asyncio.sleep(60)
         finally:
             await asyncio.to_thread(ended.append, "in order")
 
-    threading.Timer(0.2, os.kill, (os.getpid(), number)).start()
     with pytest.raises(KeyboardInterrupt), stopped_by_signals():
         run_stopped_by_signals(main())
     assert ended == ["in order"]

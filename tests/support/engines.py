@@ -13,7 +13,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.support.reporting import ROOT, standing_ports
+from tests.support.ports import standing_ports
+from tests.support.reporting import ROOT
 
 KEYS = ("reporter", "a-secret-key")
 HOST = "127.0.0.1"

@@ -18,13 +18,14 @@ TEXT = "one two three four"
 
 
 class OddUpstream:
-    """Runs in a thread. `asked` counts the received requests, `abandoned` those whose client
-    left before the answer; `enough` ends a slow response."""
+    """Runs in a thread. `asked` counts the received requests, `waiting` those that got no answer,
+    and `abandoned` those of them whose client left; `enough` ends a slow response."""
 
     def __init__(self) -> None:
         (self.port,) = free_ports(1)
         self.url = f"http://127.0.0.1:{self.port}"
         self.asked = 0
+        self.waiting = 0
         self.abandoned = 0
         self.enough = threading.Event()
         self._loop = asyncio.new_event_loop()
@@ -54,7 +55,7 @@ class OddUpstream:
         """After two chunks of a stream, `breaks` disconnects and `hangs` stops sending; `drips`
         sends slowly until `enough` is set, and `floods` without limit; `lies` reports wrong usage;
         `errs` returns 500; `leaks` 401; `junk` invalid JSON; `dies` disconnects within a complete
-        response; `thinks` answers after two seconds, and notes if nobody waits any more.
+        response; `thinks` answers after two seconds, and `waits` never does.
         """
         self.asked += 1
         asked = await request.json()
@@ -64,11 +65,13 @@ class OddUpstream:
         if word == "junk":
             return web.Response(text="<html>", content_type="application/json")
         if word == "thinks":
+            await asyncio.sleep(2)
+        if word == "waits":
+            self.waiting += 1
             try:
-                await asyncio.sleep(2)
-            except asyncio.CancelledError:
+                await asyncio.Event().wait()
+            finally:
                 self.abandoned += 1
-                raise
         if asked.get("stream"):
             return await self._stream(request, word)
         if word == "dies":

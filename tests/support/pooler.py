@@ -28,6 +28,7 @@ class TransactionPooler:
         self._socket = socket
         self._turn = asyncio.Lock()
         self._greeting = b""
+        self._clients: list[asyncio.StreamWriter] = []
 
     async def start(self) -> int:
         """Returns the port."""
@@ -36,9 +37,13 @@ class TransactionPooler:
 
     async def close(self) -> None:
         self._listener.close()
-        self._writer.close()
+        for writer in (self._writer, *self._clients):
+            writer.transport.abort()
+        # The sockets close in the loop's next iteration.
+        await asyncio.sleep(0)
 
     async def _serve(self, client: asyncio.StreamReader, answers: asyncio.StreamWriter) -> None:
+        self._clients.append(answers)
         with suppress(asyncio.IncompleteReadError, ConnectionError):
             startup = await _startup(client, answers)
             async with self._turn:

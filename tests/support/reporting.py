@@ -9,11 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-import random
 import secrets
 import shutil
 import signal
-import socket
 import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -52,6 +50,7 @@ from rackstream.types import (
     Epoch,
 )
 from tests.support.forked import ForkedProgram
+from tests.support.ports import standing_ports
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -157,18 +156,6 @@ def sample_root_of(gpus: GpuSet, epoch: Epoch, samples: Iterable[Sample]) -> Dig
     roster = Roster.of(gpus)
     counted = counted_samples(roster, samples, *epoch_window_ms(epoch))
     return cluster_root(shard_roots(roster, counted).values())
-
-
-def standing_ports(count: int) -> list[int]:
-    """Free ports outside the range for outgoing connections, so that they stay free during
-    restarts."""
-    found: set[int] = set()
-    while len(found) < count:
-        port = random.randrange(20_000, 30_000)
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) != 0:
-                found.add(port)
-    return list(found)
 
 
 class ReporterProcess:

@@ -38,7 +38,8 @@ from rackstream.kit.processes import Program, service_environment
 from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
 from tests.support.forked import ForkedProgram
 from tests.support.ngram import NgramProcess
-from tests.support.reporting import CLUSTER, ROOT, Stage, standing_ports
+from tests.support.ports import standing_ports
+from tests.support.reporting import CLUSTER, ROOT, Stage
 
 MODEL = "rackstream-ngram"
 USD = 10**6

@@ -61,7 +61,7 @@ class Market:
         provider.make_request("anvil_setBalance", [enforcement, hex(10**18)])
         freeze = self.share.setFrozenTokens.encode_input(owner, 2**64 - 1)
         order = {"from": enforcement, "to": self.share.address, "data": freeze.to_0x_hex()}
-        provider.make_request("eth_sendTransaction", [order])
+        provider.make_request("eth_sendTransactionSync", [order])
 
 
 def open_market(

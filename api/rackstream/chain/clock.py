@@ -66,13 +66,19 @@ class ChainClock:
         """Unix milliseconds; blocks are timed in whole seconds."""
         return self.now() * 1_000
 
+    def close(self) -> None:
+        """Close the connection. The next reading opens a new one."""
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
+
     def _refresh(self) -> None:
         try:
             self._time = self._newest_block_time()
             self._read_again_at = time.monotonic() + self._cache_seconds
         except (*_FAILURES, WrongChain) as error:
             # The response may be half read, so the next reading needs a new connection.
-            self._disconnect()
+            self.close()
             self._read_again_at = time.monotonic() + PAUSE_AFTER_FAILURE_SECONDS
             if self._time is None:
                 raise ChainUnavailable(self.url, reason_of(error)) from error
@@ -82,7 +88,7 @@ class ChainClock:
             return self._ask()
         except (ConnectionError, http.client.NotConnected):
             # The node may have closed an idle connection; that does not mean that it is down.
-            self._disconnect()
+            self.close()
             return self._ask()
 
     def _ask(self) -> int:
@@ -110,8 +116,3 @@ class ChainClock:
             path += "?" + self._parts.query
         self._connection.request("POST", path, body, {"Content-Type": "application/json"})
         return json.loads(self._connection.getresponse().read())["result"]
-
-    def _disconnect(self) -> None:
-        if self._connection is not None:
-            self._connection.close()
-            self._connection = None

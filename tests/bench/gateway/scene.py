@@ -30,7 +30,8 @@ from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, Digest
 from tests.bench.gateway import litellm_proxy
 from tests.bench.gateway.official import Settings
-from tests.support.reporting import ROOT, Stage, standing_ports
+from tests.support.ports import standing_ports
+from tests.support.reporting import ROOT, Stage
 from tests.support.selling import MODEL, USD, Customer, GatewayProcess, Shop
 
 CUSTOMERS = 64

@@ -98,17 +98,17 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node: Node, tmp_path: 
 
     assert terminal.run("deploy").count(" deployed\n") == 20
     written = record.read_text()
-    assert terminal.run("deploy").count(" as recorded\n") == 20
+    assert terminal.walk("deploy")[0].count(" as recorded\n") == 20
     assert record.read_text() == written
-    assert "cluster 1: share 0x" in terminal.run("register_cluster", "--file", str(cluster))
+    registered, admitted, issued = terminal.walk(
+        f"register_cluster --file {cluster}",
+        "admit_investor --wallet TEST::1 --reference a --salt s --country 528 --class institution",
+        "issue_shares --cluster 1 --to TEST::1 --shares 600",
+    )
+    assert "cluster 1: share 0x" in registered
     assert list(json.loads(record.read_text())["shares"]) == ["1"]
-    admission = ["--reference", "a", "--salt", "s", "--country", "528", "--class", "institution"]
-    assert "is admitted as investor" in terminal.run(
-        "admit_investor", "--wallet", "TEST::1", *admission
-    )
-    assert "issued 600 shares of cluster 1" in terminal.run(
-        "issue_shares", "--cluster", "1", "--to", "TEST::1", "--shares", "600"
-    )
+    assert "is admitted as investor" in admitted
+    assert "issued 600 shares of cluster 1" in issued
     console = terminal.ape("console", typed='portfolio("TEST::1")\nclaim("TEST::1")\ncluster(2)\n')
 
     assert re.search(r"│ 1 +│ RACK1 +│ +600 │ +100\.00 %", console.stdout)

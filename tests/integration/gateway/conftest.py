@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.odd_upstream import OddUpstream
 from tests.support.reporting import Stage
@@ -48,3 +49,12 @@ def bad(
     )
     yield shop
     shop.close()
+
+
+@pytest.fixture(scope="package")
+def patient(bad: Shop, postgres: EmbeddedPostgres) -> Iterator[Shop]:
+    """A second gateway for the odd server, whose time limits no test reaches."""
+    limits = {"idle_s": 60, "first_byte_s": 120, "patience_s": 30}
+    shop = bad.beside(Account(121, "patient"), postgres.url("patient"), **limits)
+    yield shop
+    shop.gateway.stop()

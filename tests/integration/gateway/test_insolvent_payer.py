@@ -47,27 +47,27 @@ def debt(customer: Customer) -> int:
 
 
 def test_serve__withdrawal_announced__rejects_requests_and_collects_charges(
-    bad: Shop, odd: OddUpstream
+    patient: Shop, odd: OddUpstream
 ) -> None:
-    customer = bad.customer(20, USD)
+    customer = patient.customer(20, USD)
     with being_served(customer, odd):
         payer = customer.account.address
-        bad.transact(payer, "InferencePayments", bad.payments, "requestWithdrawal", USD)
+        patient.transact(payer, "InferencePayments", patient.payments, "requestWithdrawal", USD)
         until(lambda: refusal(customer) == "insufficient_funds", "nothing more served")
 
     spent = int(customer.channel()["spentUsd6"])
     assert spent > 0
-    until(lambda: bad.collected(customer) == spent, "what was served collected")
+    until(lambda: patient.collected(customer) == spent, "what was served collected")
     assert balance_of(customer) == USD - spent
 
 
 def test_serve__balance_collected_by_another_gateway__reports_the_loss(
-    bad: Shop, odd: OddUpstream
+    patient: Shop, odd: OddUpstream
 ) -> None:
-    customer = bad.customer(21, USD)
+    customer = patient.customer(21, USD)
     assert refusal(customer) is None
-    until(lambda: bad.collected(customer) == int(customer.channel()["spentUsd6"]), "collected")
-    before = bad.collected(customer)
+    until(lambda: patient.collected(customer) == int(customer.channel()["spentUsd6"]), "collected")
+    before = patient.collected(customer)
     with being_served(customer, odd):
         held = int(customer.channel()["heldUsd6"])
         take_all(customer)
@@ -77,14 +77,14 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(
     lost = debt(customer)
     assert balance_of(customer) == 0
     assert 0 < lost <= held
-    assert bad.collected(customer) >= before
+    assert patient.collected(customer) >= before
     # Other customers of this gateway may have debts too.
-    until(lambda: bad.gateway.figure("uncollected_usd6") >= lost, "a debt told")
+    until(lambda: patient.gateway.figure("uncollected_usd6") >= lost, "a debt told")
     assert debt(customer) == lost
     until(
         lambda: any(
             '"channel cannot pay"' in line and customer.account.address in line
-            for line in bad.gateway.log().splitlines()
+            for line in patient.gateway.log().splitlines()
         ),
         "the payer named",
     )

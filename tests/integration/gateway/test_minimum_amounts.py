@@ -54,8 +54,8 @@ def test_collect__worth_less_than_20_times_its_gas__waits(thrifty: Shop) -> None
     assert spent(customer) < 20 * collection_usd6(thrifty)
     # It looks each second.
     time.sleep(3)
+    until(lambda: thrifty.gateway.figure("uncollected_usd6") == spent(customer), "seen")
     assert thrifty.collected(customer) == 0
-    assert thrifty.gateway.figure("uncollected_usd6") == spent(customer)
 
     rpc(thrifty.anvil.port, "evm_increaseTime", WITHIN_SECONDS)
     rpc(thrifty.anvil.port, "anvil_mine", "0x1")

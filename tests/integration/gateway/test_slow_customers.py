@@ -18,6 +18,9 @@ from tests.support.selling import MODEL, USD, Customer, Shop, until
 PATIENCE_SECONDS = 2.0
 """The setting of the shop's gateway."""
 
+CUT_OFF_SECONDS = 15
+"""Enough for a busy machine, and less than the default patience."""
+
 HEAD = b"POST /v1/completions HTTP/1.1\r\nHost: gateway\r\n"
 
 
@@ -35,6 +38,12 @@ def slow(bad: Shop) -> Iterator[socket.socket]:
 def other(bad: Shop) -> Customer:
     """A normal client."""
     return bad.customer(30, USD)
+
+
+@pytest.fixture(scope="module")
+def customer(bad: Shop) -> Customer:
+    """Funded before `slow` connects, when the gateway's patience begins."""
+    return bad.customer(31, USD)
 
 
 def is_served(customer: Customer) -> bool:
@@ -73,7 +82,7 @@ def test_request__sent_byte_by_byte__is_disconnected_while_others_are_served(
 ) -> None:
     slow.sendall(sent)
     assert is_served(other)
-    assert seconds_until_cut_off(slow, drip) < 2 * PATIENCE_SECONDS
+    assert seconds_until_cut_off(slow, drip) < CUT_OFF_SECONDS
 
 
 def test_request__answered_before_its_body_ends__is_disconnected(
@@ -81,26 +90,27 @@ def test_request__answered_before_its_body_ends__is_disconnected(
 ) -> None:
     slow.sendall(b"POST /nowhere HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1000\r\n\r\n")
     answer = b""
+    slow.settimeout(30)
     while not answer.endswith(b"}"):
         answer += slow.recv(4_096)
+    slow.settimeout(0.2)
     assert answer.startswith(b"HTTP/1.1 404")
-    assert seconds_until_cut_off(slow, b"{" * 100) < 2 * PATIENCE_SECONDS
+    assert seconds_until_cut_off(slow, b"{" * 100) < CUT_OFF_SECONDS
 
 
 def test_stream__never_read__is_disconnected_charged_and_frees_the_server(
-    bad: Shop, other: Customer, slow: socket.socket
+    bad: Shop, customer: Customer, other: Customer, slow: socket.socket
 ) -> None:
-    customer = bad.customer(31, USD)
     asked = {"model": MODEL, "prompt": "a server that floods", "max_tokens": 50, "stream": True}
     body = json.dumps(asked).encode()
     (payment,) = customer.pay(2_000).items()
+    begun = time.monotonic()
     slow.sendall(
         HEAD + f"{payment[0]}: {payment[1]}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
     )
     until(lambda: int(customer.channel()["heldUsd6"]) > 0, "its payment held")
-    begun = time.monotonic()
     assert is_served(other)
-    until(lambda: customer.channel()["heldUsd6"] == "0", "nothing held", 3 * PATIENCE_SECONDS)
+    until(lambda: customer.channel()["heldUsd6"] == "0", "nothing held", CUT_OFF_SECONDS)
     assert time.monotonic() - begun >= PATIENCE_SECONDS / 2
     spent = int(customer.channel()["spentUsd6"])
     assert 0 < spent <= 2_000

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection
 from typing import Any
 
 import httpx
@@ -88,18 +91,18 @@ def test_answer__longer_than_a_stream_may_be_silent__arrives(bad: Shop) -> None:
 
 @pytest.mark.parametrize("is_stream", [False, True])
 def test_answer__client_gives_up__costs_nothing_and_stops_the_work(
-    bad: Shop, odd: OddUpstream, is_stream: bool
+    patient: Shop, odd: OddUpstream, is_stream: bool
 ) -> None:
-    customer, before = bad.customer(14 + is_stream, 5 * USD), odd.abandoned
-    body = {"model": MODEL, "prompt": "a server that thinks", "max_tokens": 50, "stream": is_stream}
+    customer = patient.customer(14 + is_stream, 5 * USD)
+    waiting, abandoned = odd.waiting, odd.abandoned
+    body = {"model": MODEL, "prompt": "a server that waits", "max_tokens": 50, "stream": is_stream}
 
-    with pytest.raises(httpx.ReadTimeout):
-        httpx.post(
-            f"{bad.gateway.url}/v1/completions", json=body, headers=customer.pay(), timeout=0.5
-        )
+    with closing(HTTPConnection("127.0.0.1", patient.gateway.port)) as connection:
+        connection.request("POST", "/v1/completions", json.dumps(body), customer.pay())
+        until(lambda: odd.waiting > waiting, "the server asked")
 
-    until(lambda: odd.abandoned == before + 1, "the work stopped", 1.5)
-    until(lambda: spent(bad, customer) == ("0", "0"), "nothing charged or held")
+    until(lambda: odd.abandoned == abandoned + 1, "the work stopped")
+    until(lambda: spent(patient, customer) == ("0", "0"), "nothing charged or held")
 
 
 @pytest.mark.parametrize("word", ["breaks", "hangs"])
@@ -118,24 +121,24 @@ def test_stream__interrupted_by_server__is_charged_up_to_there(bad: Shop, word: 
     assert spent(bad, customer) == (str(charge), "0")
 
 
-def test_stream__client_disconnects__is_charged_once_up_to_there(bad: Shop) -> None:
-    customer = bad.customer(12, 5 * USD)
+def test_stream__client_disconnects__is_charged_once_up_to_there(patient: Shop) -> None:
+    customer = patient.customer(12, 5 * USD)
     body = {"model": MODEL, "prompt": "a server that hangs", "max_tokens": 50, "stream": True}
     with httpx.stream(
-        "POST", f"{bad.gateway.url}/v1/completions", json=body, headers=customer.pay(2_000)
+        "POST", f"{patient.gateway.url}/v1/completions", json=body, headers=customer.pay(2_000)
     ) as answer:
         receipt_id = answer.headers["Receipt-Id"]
         next(answer.iter_bytes())
 
     def is_closed() -> bool:
-        found = httpx.get(f"{bad.gateway.url}/v1/receipts/{receipt_id}").json()
+        found = httpx.get(f"{patient.gateway.url}/v1/receipts/{receipt_id}").json()
         return not found.get("isOpen", True)
 
     until(is_closed, "the receipt closed")
-    receipt = httpx.get(f"{bad.gateway.url}/v1/receipts/{receipt_id}").json()["receipt"]
+    receipt = httpx.get(f"{patient.gateway.url}/v1/receipts/{receipt_id}").json()["receipt"]
     assert int(receipt["chargeUsd6"]) > 0
-    until(lambda: spent(bad, customer) == (receipt["chargeUsd6"], "0"), "nothing held")
-    until(lambda: bad.collected(customer) == int(receipt["chargeUsd6"]), "collected once")
+    until(lambda: spent(patient, customer) == (receipt["chargeUsd6"], "0"), "nothing held")
+    until(lambda: patient.collected(customer) == int(receipt["chargeUsd6"]), "collected once")
 
 
 @pytest.mark.parametrize("word", ["errs", "dies"])

@@ -17,7 +17,8 @@ from rackstream.features.payments import fleet_file
 from rackstream.features.payments.model_servers import ModelServer, discover
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.model_servers import installed_servers
-from tests.support.reporting import CLUSTER, standing_ports
+from tests.support.ports import standing_ports
+from tests.support.reporting import CLUSTER
 from tests.support.selling import FLOOR, FOREVER, OPERATOR, USD, Customer, Shop, until
 
 CACHED_PRICE = 20_000

@@ -6,6 +6,7 @@ import asyncio
 import secrets
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from eth_abi.abi import encode
@@ -27,6 +28,7 @@ from rackstream.store.x402_payments import PaymentState
 from rackstream.types import Signature
 from tests.support.lagging import forgetting, relayed
 from tests.support.market import GATEWAY, MOST, PAYER, USDC, Cashier, Market
+from tests.support.selling import until
 
 RECEIPT = keccak256(b"receipt")
 
@@ -63,13 +65,10 @@ async def test_settle__concurrent_payments__share_transactions(
 ) -> None:
     payments = [market.signed(cashier.offer, secrets.token_bytes(32)) for _ in range(12)]
     taken = [await cashier.exact.accept(payment, cashier.offer) for payment in payments]
-    settling = [
-        asyncio.ensure_future(cashier.exact.settle(one.authorization, MOST, RECEIPT))
-        for one in taken
-    ]
-    await asyncio.sleep(0.3)
+    for one in taken:
+        await cashier.exact.settle(one.authorization, MOST, RECEIPT, 0)
     async with cashier.working():
-        settled = await asyncio.gather(*settling)
+        settled = [await cashier.exact.settle(one.authorization, MOST, RECEIPT) for one in taken]
     assert {one.state for one in settled} == {PaymentState.SETTLED}
     assert len({one.tx_hash for one in settled}) == 1
 
@@ -259,6 +258,9 @@ async def test_settle__chain_too_slow__is_pending_and_settles_later(
     try:
         async with cashier.working():
             waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 1.0)
+            await asyncio.to_thread(
+                until, lambda: market.node.rpc("txpool_status")["pending"] != "0x0", "sent"
+            )
             response = await cashier.exact.response(waiting)
             assert not response.success
             assert response.error_reason == "settlement_pending"
@@ -534,8 +536,10 @@ async def test_facilitate__payment_of_a_request_that_fails__is_rejected(
     cashier: Cashier, payment: Payment
 ) -> None:
     taken = await cashier.exact.accept(payment, cashier.offer)
-    facilitating = asyncio.ensure_future(cashier.exact.facilitate(payment, cashier.offer, 3))
-    await asyncio.sleep(0.2)
+    settler = cashier.exact._batch_settler
+    with patch.object(settler, "outcome", wraps=settler.outcome) as outcome:
+        facilitating = asyncio.ensure_future(cashier.exact.facilitate(payment, cashier.offer, 30))
+        await asyncio.to_thread(until, lambda: outcome.called, "it waits for the request")
     cashier.exact.release(taken.authorization, has_output=False)
     await cashier.reservations.flush()
     with pytest.raises(PaymentRefused, match="was not served"):

@@ -28,6 +28,7 @@ from rackstream.types import Signature
 from tests.integration.x402.test_exact import bring, cancel, emptied
 from tests.support.market import GATEWAY, MOST, PAYER, Cashier, Market
 from tests.support.market_gateway import spend
+from tests.support.selling import until
 
 USED = "invalid_exact_evm_nonce_already_used"
 
@@ -262,9 +263,9 @@ async def test_refund__balance_too_low__is_owed_and_paid_later(
     market.fund(GATEWAY.address, 1)
     async with cashier.working():
         await paid(cashier)
-        await asyncio.sleep(0.5)
+        nothing_owed = b"rackstream_gateway_refunds_owed_usd6 0.0"
+        await asyncio.to_thread(until, lambda: nothing_owed in cashier.metrics.text(), "no debt")
     assert await cashier.credit() == before + MOST - 150
-    assert b"rackstream_gateway_refunds_owed_usd6 0.0" in cashier.metrics.text()
     assert b"rackstream_gateway_refunded_usd6_total 850.0" in cashier.metrics.text()
 
 

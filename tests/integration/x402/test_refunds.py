@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Iterator
+from operator import contains
 from typing import Any
 
 import httpx
@@ -109,7 +110,9 @@ async def test_request__settled_externally_and_gateway_killed__is_served_and_ref
             await asyncio.sleep(0.2)
     # Enough time for a second refund, which must not come.
     await asyncio.sleep(3)
-    shape = await receipt_of(gateway, receipt_id)
+    async with asyncio.timeout(30):
+        while not (shape := await receipt_of(gateway, receipt_id))["refund"]["transaction"]:  # noqa: ASYNC110
+            await asyncio.sleep(0.2)
 
     assert await refunded(client, market) == [*given, unused]
     waiting = await receipt_of(gateway, f"{receipt_id}/trace")
@@ -175,7 +178,7 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
 
     async with asyncio.timeout(30):
         shapes = [await receipt_of(gateway, one) for one in ids]
-        while "collection" not in shapes[1] or "refund" not in shapes[2]:
+        while not all(map(contains, shapes, ("collection", "collection", "refund"))):
             await asyncio.sleep(0.2)
             shapes = [await receipt_of(gateway, one) for one in ids]
     assert ["collection" in shape for shape in shapes] == [True, True, False]

@@ -106,18 +106,18 @@ async def test_read__gpu_hangs__is_given_up_with_one_thread_until_it_answers() -
     nvml = NvmlStandIn(Gpu("GPU-a", 1), Gpu("GPU-b", 5))
     hanging = nvml.gpus[0].answers
     hanging.clear()
-    meter = NvmlMeter(nvml, deadline_seconds=0.5, reopen_seconds=0)
-    threads = threading.active_count()
+    meter = NvmlMeter(nvml, deadline_seconds=4, reopen_seconds=0)
+    before = set(threading.enumerate())
     reasons = []
     for _ in range(5):
         readings = await meter.read()
         assert [gpu.uuid for gpu in readings.gpus] == ["GPU-b"]
         reasons += readings.missing
     assert reasons == [
-        "GPU GPU-a: the driver did not answer within 0.5 s",
+        "GPU GPU-a: the driver did not answer within 4 s",
         *["GPU GPU-a: an earlier call of the driver has not returned"] * 4,
     ]
-    assert threading.active_count() == threads + 1
+    assert [it.name for it in set(threading.enumerate()) - before].count("GPU 0") == 1
     assert nvml.stops == 0
     with pytest.raises(SourceUnavailable, match="NVML cannot be closed: GPU GPU-a hangs"):
         await meter.release()

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import closing
+
 import pytest
 
 from rackstream.chain.clock import ChainClock
@@ -10,13 +13,23 @@ from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.own_node import Node
 
 
+@pytest.fixture(autouse=True)
+def patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rackstream.chain.clock.TIMEOUT_SECONDS", 30)
+
+
+@pytest.fixture
+def clock(node: Node) -> Iterator[ChainClock]:
+    with closing(ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)) as clock:
+        yield clock
+
+
 def _mine_at(node: Node, timestamp: int) -> None:
     node.rpc("evm_setNextBlockTimestamp", timestamp)
     node.rpc("evm_mine")
 
 
-def test_now__newest_block__is_its_timestamp(node: Node) -> None:
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)
+def test_now__newest_block__is_its_timestamp(node: Node, clock: ChainClock) -> None:
     _mine_at(node, 4_000_000_000)
     assert clock.now() == 4_000_000_000
 
@@ -27,12 +40,12 @@ def test_now__newest_block__is_its_timestamp(node: Node) -> None:
 
 
 def test_now__while_cached__sends_one_request(node: Node) -> None:
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=60)
-    first = clock.now()
+    with closing(ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=60)) as clock:
+        first = clock.now()
 
-    _mine_at(node, first + 1_000)
+        _mine_at(node, first + 1_000)
 
-    assert clock.now() == first
+        assert clock.now() == first
 
 
 def test_now__node_never_reached__is_unavailable(node: Node) -> None:
@@ -44,9 +57,10 @@ def test_now__node_never_reached__is_unavailable(node: Node) -> None:
             clock.now()
 
 
-def test_now__node_stops__keeps_the_last_time(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_now__node_stops__keeps_the_last_time(
+    node: Node, clock: ChainClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("rackstream.chain.clock.PAUSE_AFTER_FAILURE_SECONDS", 0)
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)
     _mine_at(node, 4_000_000_000)
     assert clock.now() == 4_000_000_000
 
@@ -58,8 +72,9 @@ def test_now__node_stops__keeps_the_last_time(node: Node, monkeypatch: pytest.Mo
     assert clock.now() == 4_000_000_100
 
 
-def test_now__node_restarted_between_readings__opens_a_new_connection(node: Node) -> None:
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)
+def test_now__node_restarted_between_readings__opens_a_new_connection(
+    node: Node, clock: ChainClock
+) -> None:
     clock.now()
     node.kill()
     node.start()
@@ -68,22 +83,23 @@ def test_now__node_restarted_between_readings__opens_a_new_connection(node: Node
     assert clock.now() == 4_000_000_000
 
 
-def test_now__node_hangs__keeps_the_last_time(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("rackstream.chain.clock.TIMEOUT_SECONDS", 0.2)
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)
+def test_now__node_hangs__keeps_the_last_time(
+    node: Node, clock: ChainClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     _mine_at(node, 4_000_000_000)
     assert clock.now() == 4_000_000_000
 
+    monkeypatch.setattr("rackstream.chain.clock.TIMEOUT_SECONDS", 0.2)
+    clock.close()
     node.pause()
     assert clock.now() == 4_000_000_000
     node.go_on()
 
 
 def test_now__restarted_with_another_chain__keeps_the_last_time(
-    node: Node, monkeypatch: pytest.MonkeyPatch
+    node: Node, clock: ChainClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("rackstream.chain.clock.PAUSE_AFTER_FAILURE_SECONDS", 0)
-    clock = ChainClock(node.url, LOCAL_CHAIN_ID, cache_seconds=0)
     _mine_at(node, 4_000_000_000)
     assert clock.now() == 4_000_000_000
 

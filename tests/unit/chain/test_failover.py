@@ -46,7 +46,7 @@ class Pair:
     def __init__(self, *urls: str) -> None:
         self.switches: list[tuple[str, str]] = []
         self.client = ChainClient(
-            *urls, chain_id=LOCAL_CHAIN_ID, timeout_seconds=1, on_switch=self._note
+            *urls, chain_id=LOCAL_CHAIN_ID, timeout_seconds=30, on_switch=self._note
         )
 
     def _note(self, before: AskedNode, now: AskedNode) -> None:
@@ -80,6 +80,7 @@ async def test_request__first_node_down__switches_to_the_second(
 
 
 async def test_request__first_node_hangs__uses_the_second(pair: Pair, node: Node) -> None:
+    pair.client.nodes[0]._timeout_seconds = 0.5
     node.pause()
     assert await pair.responding_node() == 3
     node.go_on()
@@ -210,7 +211,7 @@ async def test_request__invalid_response_of_the_first_node__uses_the_second(
 @pytest.mark.parametrize("body", NONSENSE)
 async def test_connect__only_invalid_responses__is_unavailable(relay: Relay, body: bytes) -> None:
     relay.behaviour = _saying(body)
-    client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=1)
+    client = ChainClient(relay.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=30)
     with pytest.raises(ChainUnavailable):
         await client.connect()
     await client.close()

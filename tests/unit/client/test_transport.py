@@ -328,7 +328,7 @@ def test_lock__above_the_limit__is_signed_up_to_it(url: str, double: GatewayDoub
 @pytest.mark.parametrize(
     ("asked", "error"),
     [
-        (lock(5_000, 90_000), OfferRefused),
+        (lock(5_000, 2 * 86_400), OfferRefused),
         ({"cumulativeUsd6": "1"}, Malformed),
         ({"cumulativeUsd6": "-1", "until": 1}, Malformed),
         ("all", Malformed),

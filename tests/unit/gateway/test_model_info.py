@@ -10,6 +10,7 @@ import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from aiohttp import web
@@ -97,6 +98,11 @@ OLLAMA: Answers = {
 }
 
 
+@pytest.fixture(autouse=True)
+def patience(monkeypatch):
+    monkeypatch.setattr(model_info, "COUNT_SECONDS", 30)
+
+
 @asynccontextmanager
 async def learned(
     answers: Answers, model: str = "own"
@@ -122,7 +128,7 @@ async def learned(
 
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", answer)
-    upstreams = Upstreams(connect_seconds=1, first_byte_seconds=1, idle_seconds=1)
+    upstreams = Upstreams(connect_seconds=30, first_byte_seconds=30, idle_seconds=30)
     async with TestServer(app) as server:
         quote = Quote(ClusterId(1), "m", Price(1, 1), Price(1, 1), 0, 2**40 - 1)
         signed = SignedQuote(quote, Address("0x" + "1" * 40), Signature(bytes(65)))
@@ -231,9 +237,10 @@ async def test_count_input__hanging_server__gives_up_and_is_not_asked_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(model_info, "COUNT_SECONDS", 0.05)
-    async with learned(VLLM | {"/tokenize": lambda _: TimeoutError()}) as (info, served, asked):
+    async with learned(VLLM | {"/tokenize": lambda _: TimeoutError()}) as (info, served, _):
+        monkeypatch.setattr(info, "_count", count := Mock(wraps=info._count))
         assert [await info.count_input(served, CHAT) for _ in range(3)] == [None] * 3
-        assert [path for path, _ in asked] == ["/v1/models", "/tokenize"]
+        assert count.call_count == 1
 
 
 async def test_count_input__server_fails_after_an_offer__count_holds_as_long_as_the_offer(

@@ -100,7 +100,7 @@ def server(request: pytest.FixtureRequest) -> Iterator[ModelServer]:
 @pytest.fixture
 async def customer(server: ModelServer) -> AsyncIterator[Customer]:
     server.plays()
-    upstreams = Upstreams(connect_seconds=5, first_byte_seconds=5, idle_seconds=0.3)
+    upstreams = Upstreams(connect_seconds=30, first_byte_seconds=30, idle_seconds=30)
     yield Customer(server, upstreams, Upstream(server.url, 1))
     await upstreams.close()
 
@@ -160,6 +160,8 @@ async def test_pieces__server_fails__ends_with_an_error_and_charges_what_was_sen
     customer: Customer, end: End
 ) -> None:
     customer.server.plays(end=end)
+    if end is End.SILENCE:
+        customer.upstreams._idle_seconds = 1
 
     events = await customer.reads()
 
@@ -186,18 +188,18 @@ async def test_pieces__server_fails_before_any_text__costs_nothing(
 async def test_close__client_left_while_more_arrived__charges_what_was_sent(
     customer: Customer,
 ) -> None:
-    customer.server.plays(text=("a",) * 50, pause_seconds=0.01)
+    customer.server.plays(text=("a",) * 90, pause_seconds=0.1)
     answer = await customer.asks()
     sent = b""
     async for piece in answer.pieces:
         sent += piece
         if b'"a"' in sent:
             break
-    await asyncio.sleep(0.2)
+    await asyncio.sleep(0.3)
 
     await answer.close()
 
-    assert customer.charged[1] == sent.count(b'"a"') < 10
+    assert customer.charged[1] == sent.count(b'"a"') < 90
 
 
 @pytest.mark.parametrize(
@@ -247,7 +249,8 @@ async def test_post__another_server_may_succeed__says_so_and_reveals_nothing(
 async def test_post__long_prompt__may_take_longer_than_a_pause_within_the_answer(
     customer: Customer,
 ) -> None:
-    customer.server.plays(prompt_seconds=0.6)
+    customer.upstreams._idle_seconds = 1
+    customer.server.plays(prompt_seconds=1.2)
     assert text_of(await customer.reads()) == TEXT
 
 

@@ -81,7 +81,7 @@ async def test_hours__timeout__next_query_runs(node: Node, monkeypatch: pytest.M
 
 
 async def test_hours__node_stopped__unavailable(node: Node) -> None:
-    client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=1)
+    client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID, timeout_seconds=30)
     await client.connect()
     node.kill()
 

@@ -64,7 +64,7 @@ async def relay(anvil: Node) -> AsyncIterator[Relay]:
 
 @pytest.fixture
 async def signer(relay: Relay) -> AsyncIterator[RemoteSigner]:
-    signer = RemoteSigner(relay.url, KEY.address, timeout_seconds=2)
+    signer = RemoteSigner(relay.url, KEY.address, timeout_seconds=30)
     yield signer
     await signer.close()
 
@@ -329,7 +329,7 @@ async def test_check__account_exists__passes(signer: RemoteSigner) -> None:
 
 
 async def test_check__account_missing__is_rejected(anvil: Node) -> None:
-    signer = RemoteSigner(anvil.url, OTHER.address, timeout_seconds=2)
+    signer = RemoteSigner(anvil.url, OTHER.address, timeout_seconds=30)
     with pytest.raises(SignerRefused, match=f"no account {OTHER.address}"):
         await signer.check()
     await signer.close()
@@ -385,7 +385,7 @@ async def test_sign__password_in_the_url__is_sent_and_never_shown(relay: Relay) 
 
     relay.become(noting)
     url = relay.url.replace("http://", "http://reporter:top%2Fsecret@") + "/path-token"
-    signer = RemoteSigner(url, KEY.address, timeout_seconds=2)
+    signer = RemoteSigner(url, KEY.address, timeout_seconds=30)
     with capture_logs() as logs:
         error = await lost(lambda: signer.sign(MESSAGE))
     await signer.close()

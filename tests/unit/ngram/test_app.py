@@ -1,0 +1,33 @@
+"""The pace of a streamed answer, on a clock that only sleeping moves."""
+
+import asyncio
+
+import pytest
+
+from rackstream.ngram.app import EventStream
+
+
+@pytest.mark.parametrize(("leaves_at", "times"), [(9, [0, 0.75, 0.75, 0.75, 1]), (0.5, [0])])
+async def test_event_stream__paced__catches_up_and_stops_when_the_client_leaves(
+    monkeypatch, leaves_at, times
+):
+    now, sent = 0, []
+
+    async def sleep(seconds):
+        nonlocal now
+        # The wait for the second piece ends half a second late.
+        now += seconds + 0.5 * (len(sent) == 1)
+
+    async def receive():
+        return {"type": "http.disconnect" if now >= leaves_at else "http.request"}
+
+    async def send(message):
+        if message.get("body") == b"piece":
+            sent.append(now)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(asyncio.get_running_loop(), "time", lambda: now)
+        patch.setattr(asyncio, "sleep", sleep)
+        await EventStream([b"piece"] * 5, [b"end"], 4)({"type": "http"}, receive, send)
+
+    assert sent == times
