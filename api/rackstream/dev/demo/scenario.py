@@ -334,7 +334,6 @@ class DemoScenario:
             if sent != before:
                 await self._confirm(CONFIRMATIONS)
             self.charged = await self.customers.charged()
-            self.charged = await self.customers.charged()
             waiting = await self.chain.retry(
                 lambda: self.stablecoin.balance_of(self.opened.settler)
             )
