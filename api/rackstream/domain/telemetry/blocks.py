@@ -9,9 +9,10 @@ a close reads less than half of it:
   columns of `_RUN` and `_VALUES`.
 - `signatures`: a Zstandard frame with the columns of `_SIGNED`.
 
-A *run* is samples that follow each other in a batch, with consecutive GPUs and the same time and
-XID. Most batches are a single run. The energy counters are stored as all their lower halves, then
-all upper ones, which compress well.
+A *run* is samples that follow each other in a batch, have the same time and XID, and whose GPUs
+follow each other in `gpu_ids`. Most batches are a single run, but a run need not be as long as
+possible. The energy counters are stored as all their lower halves, then all upper ones, which
+compress well.
 """
 
 from __future__ import annotations
@@ -77,12 +78,13 @@ class BatchColumns:
         is_edge[1:-1] = (np.diff(gpu) != 1) | (at_ms[1:] != at_ms[:-1]) | (xid[1:] != xid[:-1])
         is_edge[ends] = True
         edges = np.flatnonzero(is_edge)
-        runs = {"gpu": gpu[edges[:-1]], "at_ms": at_ms[edges[:-1]], "xid": xid[edges[:-1]]}
+        runs = rows_of({"gpu": gpu, "at_ms": at_ms, "xid": xid}, edges[:-1])
+        runs["length"] = np.diff(edges)
         return cls(
             batches,
             np.diff(np.searchsorted(edges, ends), prepend=0).astype("<u4"),
-            {"length": np.diff(edges).astype("<u4"), **runs},
-            {name: np.ascontiguousarray(samples[name]) for name in _VALUES},
+            {name: runs[name].astype(kind) for name, kind in _RUN.items()},
+            {name: np.ascontiguousarray(samples[name], kind) for name, kind in _VALUES.items()},
             gpu_ids,
         )
 
@@ -139,7 +141,8 @@ class BatchColumns:
         )
 
     def samples_of(self, is_chosen: NDArray[np.bool_] | None = None) -> Columns:
-        """The samples of these batches, with the columns of `_SAMPLE`; default: of all."""
+        """The samples of these batches, with the columns of `_SAMPLE`; default: of all. The
+        columns may be this object's own."""
         runs, values = self.runs, self.values
         if is_chosen is not None and not is_chosen.all():
             runs = rows_of(runs, _members(self.run_counts, is_chosen))
@@ -183,6 +186,7 @@ def rows_of(columns: Columns, positions: NDArray[Any]) -> Columns:
 
 
 def rows_where(columns: Columns, is_kept: NDArray[np.bool_]) -> Columns:
+    """Returns `columns` itself if all rows are kept."""
     return columns if is_kept.all() else rows_of(columns, np.flatnonzero(is_kept))
 
 

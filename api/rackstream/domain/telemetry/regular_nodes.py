@@ -1,12 +1,11 @@
 """Merges the GPUs of regular nodes, so that a close computes each of them like a single GPU.
 
 A node is *regular* if its GPUs have the same interval, time in service and admission, each of its
-batches is one reading of all of them at a time of its own, no sample has an XID, and no counter
-decreases. Its GPUs then cover the same time, and sums of their values give the sums of their
-figures. A node is named by the row of its first GPU in the roster.
+batches is a single run (`blocks`) of all of them at a time of its own, no sample has an XID, and no
+counter decreases. Its GPUs then cover the same time, and sums of their values give the sums of
+their figures. A node is named by the row of its first GPU in the roster.
 
-Nearly all samples are of regular nodes. A batch of theirs is one run of a block, and only the
-values of its samples are read.
+Nearly all samples are of regular nodes. Only their values are read one by one.
 """
 
 from __future__ import annotations
@@ -96,7 +95,7 @@ class _Part(NamedTuple):
 
     Attributes:
         rows: For each of its GPUs the row in the roster, or -1.
-        whole: For each of its GPUs that begins a node's GPUs, in their order, their number; else 0.
+        whole: For each of its GPUs, the length at which a run from there is a whole node, or 0.
     """
 
     columns: BatchColumns
@@ -118,6 +117,7 @@ class _Part(NamedTuple):
                 row_of = row_of or {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
                 rows = np.array([row_of.get(it, -1) for it in part.gpu_ids.tolist()], np.int32)
                 whole = np.append(sizes, 0).take(rows)
+                # Only if the node's other GPUs follow. No run passes the end of the list.
                 last = np.minimum(np.arange(len(rows)) + np.maximum(whole, 1), len(rows)) - 1
                 jumps = np.cumsum(np.diff(rows, prepend=0) != 1)
                 whole[jumps.take(last) != jumps] = 0

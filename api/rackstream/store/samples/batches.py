@@ -13,8 +13,8 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from itertools import repeat
-from operator import itemgetter
-from typing import Any, Final, LiteralString
+from operator import attrgetter
+from typing import Any, Final, LiteralString, NamedTuple
 
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.packed_batches import ROOT_AT, pack_batch
@@ -45,8 +45,8 @@ select id, cluster_id, received_at_ms, substring(packed from %(root_at)s for 32)
 where cluster_id = any(%(clusters)s::bigint[]) and
 """
 
-# A row for each block, and one with each shard's other batches. Blocks of a shard usually have the
-# same GPUs, and each list of ids is returned only once. A `group by` would sort whole batches.
+# A row for each block, and one for each shard with its unfolded batches; `group by` would sort
+# those. Blocks of a shard usually have the same GPUs, so each list of ids is returned only once.
 _OF_SHARDS: Final = f"""
 select shard::int, last_at_ms, samples, null::bytea[], null::bigint[], gpus_digest,
     case when row_number() over (partition by gpus_digest) = 1 then gpu_ids end,
@@ -55,7 +55,7 @@ from blocks where cluster_id = %(cluster)s and shard = any(%(shards)s::int[]) an
 union all
 select shard, 0, unfolded.*, null, null, null, null, null
 from unnest(%(shards)s::int[]) shard, lateral (
-    select string_agg(packed, ''), array_agg(body) filter (where body is not null),
+    select coalesce(string_agg(packed, ''), ''), array_agg(body) filter (where body is not null),
         array_agg(received_at_ms) filter (where body is not null)
     from batches where cluster_id = %(cluster)s and get_byte(agent, 0) = shard and {_OVERLAPS}
 ) unfolded
@@ -88,6 +88,22 @@ with taken as (
 select shard, min(first_at_ms), max(last_at_ms), sum(sample_count), string_agg(packed, '')
 from taken group by shard
 """  # noqa: S608
+
+
+class _ShardRow(NamedTuple):
+    """A row of `_OF_SHARDS`. `data` is a block's `samples`, or else packed batches. `bodies` are
+    the batches of earlier releases. The columns of the other kind of row are null."""
+
+    shard: int
+    last_at_ms: int
+    data: bytes
+    bodies: list[bytes]
+    received_at_ms: list[int]
+    gpus_digest: bytes
+    gpu_ids: bytes | None
+    roots: bytes
+    signatures: bytes
+    block_id: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,18 +181,20 @@ class BatchStore:
         rows = await self._window(
             _OF_SHARDS, from_ms, until_ms, cluster=cluster_id, shards=list(shards), signed=signed
         )
-        gpu_ids = {digest: ids for *_, digest, ids, _, _, _ in rows if ids is not None}
+        found = sorted(map(_ShardRow._make, rows), key=attrgetter("last_at_ms"))
+        gpu_ids = {row.gpus_digest: row.gpu_ids for row in found if row.gpu_ids is not None}
         blocks: defaultdict[int, list[Block]] = defaultdict(list)
         packed: dict[int, bytes] = {}
-        for row in sorted(rows, key=itemgetter(1)):
-            shard, _, data, bodies, arrivals, digest, _, roots, signatures, block_id = row
-            if block_id is not None:
-                blocks[shard].append(Block(gpu_ids[digest], roots, data, signatures, block_id))
-            elif bodies:
-                earlier = map(packed_row, repeat(None), bodies, arrivals)
-                packed[shard] = await asyncio.to_thread(b"".join, earlier) + (data or b"")
+        for row in found:
+            if row.block_id is not None:
+                ids = gpu_ids[row.gpus_digest]
+                block = Block(ids, row.roots, row.data, row.signatures, row.block_id)
+                blocks[row.shard].append(block)
+            elif row.bodies:
+                earlier = map(packed_row, repeat(None), row.bodies, row.received_at_ms)
+                packed[row.shard] = await asyncio.to_thread(b"".join, earlier) + row.data
             else:
-                packed[shard] = data or b""
+                packed[row.shard] = row.data
         return {shard: StoredBatches(blocks[shard], packed[shard]) for shard in shards}
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
