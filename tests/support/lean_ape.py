@@ -9,12 +9,14 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 from typing import Final
+from unittest.mock import Mock
 
 import ape_test.accounts
 import requests
 from ape.api import NetworkAPI, PluginConfig, ProviderAPI
 from ape.contracts import ContractContainer
 from ape.contracts.base import ContractMethodHandler
+from ape.managers.networks import NetworkManager, NodeProcessMap
 from ape.managers.project import ContractManager
 from ape_ethereum import Ethereum
 from ape_ethereum.trace import Trace
@@ -44,6 +46,7 @@ def make_lean() -> None:
     _ask_the_node_less()
     _start_lean_anvil()
     _start_at_a_free_port()
+    _list_no_nodes()
     ask_directly()
 
 
@@ -133,6 +136,13 @@ def _start_at_a_free_port() -> None:
         start(self)
 
     FoundryProvider._start = start_there
+
+
+def _list_no_nodes() -> None:
+    """Ape lists its nodes in a file in the home folder, without a lock. Workers that start or end
+    together can damage it, and then no test starts any more."""
+    nodes = Mock(spec=NodeProcessMap)
+    NetworkManager.running_nodes = property(lambda _: nodes)
 
 
 def _start_lean_anvil() -> None:
