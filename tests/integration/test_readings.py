@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import re
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from ape import chain, networks
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain.batches import BatchingClient
+from rackstream.chain.batches import MAX_CALLS, BatchingClient
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
@@ -94,8 +95,8 @@ async def test_clusters__a_page__takes_few_requests(fleet: Fleet, client: Counti
 
     assert [one.id for one in first + second] == list(range(1, CLUSTERS + 1))
     assert await reading.clusters(CLUSTERS, 30) == []
-    # 13 calls for each cluster, 32 in a request; not all requests are full.
-    assert client.requests - before <= 30
+    # 13 calls for each cluster. How full a request is depends on when earlier answers arrive.
+    assert client.requests - before <= 2 * math.ceil(13 * CLUSTERS / MAX_CALLS)
 
 
 async def test_holdings__in_two_of_many__reads_those_clusters(

@@ -55,6 +55,6 @@ def bad(
 def patient(bad: Shop, postgres: EmbeddedPostgres) -> Iterator[Shop]:
     """A second gateway for the odd server, whose time limits no test reaches."""
     limits = {"idle_s": 60, "first_byte_s": 120, "patience_s": 30}
-    shop = bad.beside(Account(121, "patient"), postgres.url("patient"), **limits)
+    shop = bad.beside(Account(121, "patient"), postgres.url("bad_patient"), **limits)
     yield shop
     shop.gateway.stop()
