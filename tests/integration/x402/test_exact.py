@@ -65,10 +65,11 @@ async def test_settle__concurrent_payments__share_transactions(
 ) -> None:
     payments = [market.signed(cashier.offer, secrets.token_bytes(32)) for _ in range(12)]
     taken = [await cashier.exact.accept(payment, cashier.offer) for payment in payments]
-    for one in taken:
-        await cashier.exact.settle(one.authorization, MOST, RECEIPT, 0)
+    orders = [(payment.authorization, MOST, RECEIPT) for payment in taken]
+    # With no time to wait, this only stores the orders.
+    await asyncio.gather(*(cashier.exact.settle(*order, 0) for order in orders))
     async with cashier.working():
-        settled = [await cashier.exact.settle(one.authorization, MOST, RECEIPT) for one in taken]
+        settled = await asyncio.gather(*(cashier.exact.settle(*order) for order in orders))
     assert {one.state for one in settled} == {PaymentState.SETTLED}
     assert len({one.tx_hash for one in settled}) == 1
 

@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""Fewer messages are hashed one by one, which spares a small job the compiler."""
+"""Fewer messages are hashed one by one, so that a small job need not load the compiler."""
 
 _RATE: Final = 17
 """Words that a permutation absorbs."""

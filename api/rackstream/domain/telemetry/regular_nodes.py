@@ -5,7 +5,7 @@ batches is a single run (`blocks`) of all of them at a time of its own, no sampl
 counter decreases. Its GPUs then cover the same time, and sums of their values give the sums of
 their figures. A node is named by the row of its first GPU in the roster.
 
-Nearly all samples are of regular nodes. Only their values are read one by one.
+Nearly all samples are of regular nodes. Their times and GPUs are read once for each batch.
 """
 
 from __future__ import annotations
