@@ -32,7 +32,7 @@ from rackstream.domain.payments.vouchers import payments_domain
 from rackstream.domain.payments.x402_batches import ExactBatch
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Incoherent, InvalidInput, NotFound, UndecodableAnswer
-from rackstream.formatting import utc
+from rackstream.formatting import counted, utc
 from rackstream.types import Address, ClusterId, Digest
 
 _OF_PAYMENTS: Final = ("VouchersCollected", "Credited", "IncomeAllocated")
@@ -238,7 +238,7 @@ class ReceiptCheck:
         if compared.unknown and leaves is not None:
             yield Finding(
                 Section.RECEIPTS,
-                f"{subject}, {compared.unknown:,} payers",
+                f"{subject}, {counted(compared.unknown, 'payer')}",
                 one.place,
                 reason="not all receipts were given: only their payers have them",
                 remedy="payers can save theirs (GET /v1/receipts of the gateway) for --receipts",
