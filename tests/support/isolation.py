@@ -16,6 +16,8 @@ from ape import chain
 # A Tuesday, at no boundary of a minute, an epoch or a stream.
 FIRST_SECOND: Final = 1_893_512_345
 
+_open_snapshots: list[object] = []
+
 
 def start_clock() -> None:
     """Mine every block one second after the previous one, from a fixed start.
@@ -32,11 +34,18 @@ def start_clock() -> None:
 def restored_chain() -> Iterator[None]:
     """Restore the chain at the end of the block.
 
-    Raises RuntimeError if something in the block reverted to an earlier state.
+    Raises RuntimeError if something in the block reverted to an earlier state, or if a block that
+    began later is still open. Anvil would later revert to a deleted block, and stay broken.
     """
     provider = chain.provider
     snapshot = provider.snapshot()
-    yield
+    _open_snapshots.append(snapshot)
+    try:
+        yield
+        if _open_snapshots[-1] != snapshot:
+            raise RuntimeError(f"snapshot {snapshot!r} is not the newest of {_open_snapshots}")
+    finally:
+        _open_snapshots.remove(snapshot)
     if not provider.restore(snapshot):
         raise RuntimeError(f"snapshot {snapshot!r} is no more: something went back to before it")
     # A later test can send the same transaction in another block.

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 from ape.api import AccountAPI
 
 from rackstream.deployment.rollout import roll_out
-from rackstream.deployment.system import RoleHolders
+from rackstream.deployment.system import RoleHolders, System
 from tests.support.isolation import restored_chain
 
 
@@ -37,3 +39,12 @@ class SharedRollout:
 
     def copy_record(self, folder: Path) -> None:
         shutil.copytree(self._folder, folder, dirs_exist_ok=True)
+
+
+@pytest.fixture(scope="package")
+def package_chain(system: System, request: pytest.FixtureRequest) -> Iterator[None]:
+    """Undo what a package's fixtures do to the chain. The package's conftest imports this."""
+    # As an argument, it would be deployed for every file of the package.
+    request.getfixturevalue("shared_rollout").remove()
+    with restored_chain():
+        yield

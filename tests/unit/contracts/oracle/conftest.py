@@ -2,30 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.deployment.system import System
 from tests.support.disputes import CHALLENGE_BOND, WINDOW, Courtroom
-from tests.support.isolation import restored_chain
 from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.reporters import BOND, Operators, key_of
 from tests.support.scenario import EPOCH_SECONDS, SHARE, Scenario, current_epoch, travel_to
+from tests.support.shared_rollout import package_chain
 
-
-@pytest.fixture(scope="package")
-def _package_chain(system: System) -> Iterator[None]:
-    """What the package's fixtures do to the chain is undone after it."""
-    with restored_chain():
-        yield
+__all__ = ["package_chain"]
 
 
 @pytest.fixture(scope="package")
 def group(
-    _package_chain: None, oracle: ContractInstance, oracle_admin: AccountAPI, relayer: AccountAPI
+    package_chain: None, oracle: ContractInstance, oracle_admin: AccountAPI, relayer: AccountAPI
 ) -> ReporterGroup:
     keys = tuple(reporter_keys(7))
     oracle.setReporters([key.address for key in keys], sender=oracle_admin)
@@ -33,7 +26,7 @@ def group(
 
 
 @pytest.fixture(scope="package")
-def clusters(_package_chain: None, scenario: Scenario, holder: AccountAPI) -> list[int]:
+def clusters(package_chain: None, scenario: Scenario, holder: AccountAPI) -> list[int]:
     """Three Live clusters with the same first epoch."""
     travel_to((current_epoch() + 1) * EPOCH_SECONDS + 1)
     return [scenario.live_cluster([holder], [100 * SHARE])[0] for _ in range(3)]

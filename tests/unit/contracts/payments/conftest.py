@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
@@ -12,25 +10,20 @@ from eth_account.signers.local import LocalAccount
 from rackstream.chain import roles
 from rackstream.deployment.system import System, selector
 from tests.support import built
-from tests.support.isolation import restored_chain
 from tests.support.payments import FOREVER, CollectingGateway, deploy_payments, key_of
 from tests.support.scenario import SHARE, USD, Scenario
+from tests.support.shared_rollout import package_chain
 from tests.support.x402 import SettlingGateway, deploy_settler
 
 BALANCE = 100 * USD
 LIMIT = 80 * USD
 
-
-@pytest.fixture(scope="package")
-def _package_chain(system: System) -> Iterator[None]:
-    """What the package's fixtures do to the chain is undone after it."""
-    with restored_chain():
-        yield
+__all__ = ["package_chain"]
 
 
 @pytest.fixture(scope="package")
 def payments(
-    _package_chain: None,
+    package_chain: None,
     system: System,
     deployer: AccountAPI,
     admin: AccountAPI,
