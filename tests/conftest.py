@@ -87,7 +87,7 @@ def _module_chain(request: pytest.FixtureRequest) -> Iterator[None]:
     request.getfixturevalue("_clock")
     rollout = request.getfixturevalue("shared_rollout")
     if used & {"system", "shared_rollout"}:
-        request.getfixturevalue("system")
+        request.getfixturevalue("_system")
     if "shared_rollout" in used:
         rollout.deploy()
     else:
@@ -158,7 +158,7 @@ def role_holders(
 
 
 @pytest.fixture(scope="session")
-def system(
+def _system(
     _clock: None,
     deployer: AccountAPI,
     admin: AccountAPI,
@@ -168,6 +168,12 @@ def system(
     system = deploy_system(deployer, role_holders)
     let_name_reporters(system, oracle_admin, admin)
     return system
+
+
+@pytest.fixture(scope="session")
+def system(_system: System) -> System:
+    """A file can replace this fixture; `_module_chain` needs the session's deployment."""
+    return _system
 
 
 @pytest.fixture(scope="session")

@@ -112,10 +112,12 @@ cli()
 
 
 @pytest.fixture
-def start(tmp_path: Path) -> Iterator[Start]:
+def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
     """Start a script with its own --out, which a later start of it has too; whatever is left of it
     is ended with the test.
     """
+    # `up` writes a profile, which later tests must not find.
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     commands: list[Command] = []
 
     def run(script: str, arguments: Sequence[str], hours_later: int = 0) -> Command:

@@ -28,6 +28,14 @@ ASKED = {
 }
 
 
+@pytest.fixture(scope="module")
+def shop(stage, postgres, tmp_path_factory):
+    """Its own, because late collections of other files' charges would add to the income."""
+    shop = Shop.open(stage, tmp_path_factory.mktemp("paying"), postgres.url("paying"))
+    yield shop
+    shop.close()
+
+
 def post(shop: Shop, headers: dict[str, str], **changes: Any) -> httpx.Response:
     return httpx.post(
         f"{shop.gateway.url}/v1/chat/completions",
