@@ -1,4 +1,4 @@
-"""A chain client that sends contract calls made at the same time as one request.
+"""Sends many contract calls as one request.
 
 The calls become a program that `eth_call` executes as if it created a contract. The node needs no
 extension, and nothing has to be deployed.
@@ -10,12 +10,15 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
+from itertools import chain
+from typing import Any, Final
 
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Contract
 from rackstream.chain.deployments import ContractRecord
-from rackstream.domain.signing.codec import address_bytes, to_hex
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.signing.codec import address_bytes
 from rackstream.errors import RackstreamError, UndecodableAnswer
 from rackstream.types import Address
 
@@ -23,6 +26,8 @@ MAX_CALLS: Final = 32
 """Calls in one request. Nodes limit what such a program returns to the size of a contract's code,
 24,576 bytes, which leaves 768 bytes for each result.
 """
+
+_PARALLEL: Final = 8
 
 # The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
 # with the length of what it returned, and that. The stack holds the result's length so far.
@@ -85,13 +90,9 @@ class BatchingClient(ChainClient):
         self._waiting.clear()
 
     async def _send(self, calls: Sequence[_Call], block: int | str) -> None:
-        results: list[bytes | Exception]
+        results: Sequence[bytes | Exception]
         try:
-            program = to_hex(program_of([(call.to, call.data) for call in calls]))
-            returned = await self._read_at(block, "eth_call", {"data": program}, _returned)
-            results = list(_results(returned))
-            if len(results) != len(calls):
-                raise UndecodableAnswer(f"{len(calls)} calls", returned)
+            results = await _call_together(self, [(call.to, call.data) for call in calls], block)
         except Exception as error:  # noqa: BLE001 - whatever it is, the callers wait for it
             results = [error] * len(calls)
         for call, result in zip(calls, results, strict=True):
@@ -101,6 +102,36 @@ class BatchingClient(ChainClient):
                 call.result.set_result(result)
             else:
                 call.result.set_exception(result)
+
+
+async def read_together(
+    client: ChainClient, reads: Sequence[tuple[Contract, str, *tuple[object, ...]]], block: int
+) -> list[Any]:
+    """The value of each view function, given as contract, name and arguments. Raises the first
+    error, as `Contract.read`."""
+    calls = [(one.address, one.encode(name, *arguments)) for one, name, *arguments in reads]
+    answers = await map_concurrently(
+        lambda first: _call_together(client, calls[first : first + MAX_CALLS], block),
+        range(0, len(calls), MAX_CALLS),
+        _PARALLEL,
+    )
+    values = []
+    for (contract, name, *_), result in zip(reads, chain.from_iterable(answers), strict=True):
+        if isinstance(result, RackstreamError):
+            raise result
+        (value,) = contract.abi.functions[name].decode(result)
+        values.append(value)
+    return values
+
+
+async def _call_together(
+    client: ChainClient, calls: Sequence[tuple[Address, bytes]], block: int | str
+) -> list[bytes | RackstreamError]:
+    returned = await client.execute(program_of(calls), block=block)
+    results = list(_results(returned))
+    if len(results) != len(calls):
+        raise UndecodableAnswer(f"{len(calls)} calls", returned)
+    return results
 
 
 def program_of(calls: Sequence[tuple[Address, bytes]]) -> bytes:
@@ -118,10 +149,6 @@ def _step(position: int, size: int, to: bytes) -> bytes:
     push_size, push_position = (b"\x61" + number.to_bytes(2) for number in (size, position))
     arguments = bytes.fromhex("60006000") + push_size + b"\x83\x73" + to  # …, DUP4, PUSH address
     return push_size + push_position + _COPY_CALLDATA + arguments + _CALL + _APPEND
-
-
-def _returned(answer: str) -> bytes:
-    return bytes.fromhex(answer.removeprefix("0x"))
 
 
 def _results(answer: bytes) -> Iterator[bytes | RackstreamError]:

@@ -183,6 +183,10 @@ class ChainClient:
         """
         return await self._read_at(block, "eth_call", _call_fields(to, data, sender, gas), _bytes)
 
+    async def execute(self, code: bytes, *, block: int | str = "latest") -> bytes:
+        """The result of EVM code, which the node runs as if it created a contract."""
+        return await self._read_at(block, "eth_call", {"data": to_hex(code)}, _bytes)
+
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
         """The gas that a transaction would use now. Raises ContractReverted if it would revert."""
         return await self.estimate(_call_fields(to, data, sender))

@@ -2,53 +2,55 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from types import SimpleNamespace
-from typing import Any, cast
+from unittest.mock import patch
 
-from rackstream.chain.views import Block
+import pytest
+from ape import chain
+
+from rackstream.chain import batches
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.oracle.onchain.chain_watch import ChainWatch
-from rackstream.types import Address, Epoch
-
-OLD, NEW = Address("0x" + "a1" * 20), Address("0x" + "a2" * 20)
-
-
-@dataclass
-class Node:
-    """A chain whose newest block the test sets."""
-
-    newest: Block
-    reporters: tuple[Address, ...] = (OLD,)
-    reporter_set_id: int = 2
-
-    def watch(self) -> ChainWatch:
-        async def block() -> Block:
-            return self.newest
-
-        async def set_id(*, block: int) -> int:
-            return self.reporter_set_id
-
-        async def reporters(*, block: int) -> tuple[Address, ...]:
-            return self.reporters
-
-        async def next_epoch(_: int, *, block: int) -> Epoch:
-            return Epoch(472_223)
-
-        async def count(*, block: int) -> int:
-            return 1
-
-        oracle = SimpleNamespace(reporter_set_id=set_id, reporters=reporters, next_epoch=next_epoch)
-        return ChainWatch(
-            cast(Any, SimpleNamespace(block=block)),
-            cast(Any, oracle),
-            cast(Any, SimpleNamespace(cluster_count=count)),
-        )
+from rackstream.types import LOCAL_CHAIN_ID
+from tests.support.isolation import restored_chain
+from tests.support.scenario import SHARE
 
 
-async def test_refresh__same_set_id_on_another_fork__reads_its_reporters() -> None:
+@pytest.fixture
+async def watch(oracle, registry):
+    client = ChainClient(chain.provider.http_uri, chain_id=LOCAL_CHAIN_ID)
+    yield ChainWatch(
+        client, MetricsOracle(client, oracle.address), ClusterRegistry(client, registry.address)
+    )
+    await client.close()
+
+
+async def test_refresh__same_set_id_on_another_fork__reads_its_reporters(
+    watch, oracle, oracle_admin, holder, other_holder
+):
     """A reorganisation can replace a change of the set by another one with the same id."""
-    node = Node(Block(10, 1, b"\x01", b"", 1))
-    watch = node.watch()
-    assert (await watch.refresh()).reporters == (OLD,)
-    node.newest, node.reporters = Block(10, 1, b"\x02", b"", 1), (NEW,)
-    assert (await watch.refresh()).reporters == (NEW,)
+    seen = []
+    for reporter in (holder, other_holder):
+        with restored_chain():
+            oracle.setReporters([reporter], sender=oracle_admin)
+            seen.append(await watch.refresh())
+
+    assert seen[0].reporter_set_id == seen[1].reporter_set_id
+    assert [one.reporters for one in seen] == [(holder.address,), (other_holder.address,)]
+
+
+async def test_refresh__several_clusters__are_read_together(watch, oracle, scenario, holder):
+    ids = []
+    for _ in range(4):
+        ids.append(scenario.live_cluster([holder], [SHARE])[0])
+        chain.mine(deltatime=3_600)
+
+    with (
+        patch.object(batches, "MAX_CALLS", 3),
+        patch.object(watch.client, "execute", wraps=watch.client.execute) as execute,
+    ):
+        snapshot = await watch.refresh()
+
+    assert snapshot.next_epochs == {one: oracle.nextEpoch(one) for one in ids}
+    assert len(set(snapshot.next_epochs.values())) == 4
+    assert execute.call_count == 1 + 2

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
+from rackstream.chain.batches import read_together
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
@@ -139,21 +140,21 @@ class ChainWatch:
         previous = self._snapshot
         if previous is not None and previous.block.hash == block.hash:
             return previous
-        at = block.number
+        oracle = self.oracle
         # Read the reporters every time: on another fork, the same set id can have other members.
-        set_id, reporters, count = await asyncio.gather(
-            self.oracle.reporter_set_id(block=at),
-            self.oracle.reporters(block=at),
-            self.registry.cluster_count(block=at),
+        set_id, reporters, count = await read_together(
+            self.client,
+            [(oracle, "reporterSetId"), (oracle, "reporters"), (self.registry, "clusterCount")],
+            block.number,
         )
         ids = [ClusterId(number) for number in range(1, count + 1)]
-        epochs = await asyncio.gather(
-            *(self.oracle.next_epoch(cluster_id, block=at) for cluster_id in ids)
+        epochs = await read_together(
+            self.client, [(oracle, "nextEpoch", cluster_id) for cluster_id in ids], block.number
         )
         return ChainSnapshot(
             block,
             set_id,
-            reporters,
+            tuple(reporters),
             count,
             {
                 cluster_id: Epoch(epoch)
