@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -99,6 +100,7 @@ class BatchSettler:
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
         self._is_sending = False
+        self._followed_hash = b""
         # Batches that are mined and not yet confirmed: the hash of the block, and the included
         # payments.
         self._mined_in: dict[int, bytes] = {}
@@ -156,23 +158,34 @@ class BatchSettler:
         for: while payments are gathered, and while their batch is not mined."""
         short_pause = min(poll_seconds, _POLL_SECONDS)
         while True:
-            pause = _IDLE_SECONDS
             try:
                 self._wake.clear()
-                if not await self.step():
-                    pause = short_pause if self._is_sending else _POLL_SECONDS
+                if await self.step():
+                    await self._pause(_IDLE_SECONDS)
+                elif self._is_sending:
+                    await self._pause(short_pause)
+                else:
+                    await self._until_next_block()
             except Unavailable as error:
                 _log.warning("settling is delayed", reason=error.message)
-                pause = PAUSE_SECONDS
+                await self._pause(PAUSE_SECONDS)
             except ChainError as error:
                 _log.error("settling failed", reason=error.message)
-                pause = PAUSE_SECONDS
-            try:
-                async with asyncio.timeout(pause):
-                    await self._wake.wait()
-            except TimeoutError:
-                continue
-            await asyncio.sleep(short_pause)
+                await self._pause(PAUSE_SECONDS)
+            if self._wake.is_set():
+                await asyncio.sleep(short_pause)
+
+    async def _pause(self, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._wake.wait()
+
+    async def _until_next_block(self) -> None:
+        """Pause while the open batches only wait for confirmations."""
+        for _ in range(round(_IDLE_SECONDS / _POLL_SECONDS)):
+            await self._pause(_POLL_SECONDS)
+            if self._wake.is_set() or (await self._client.block()).hash != self._followed_hash:
+                return
 
     async def step(self) -> bool:
         """Do one step. Returns whether there is nothing more to do."""
@@ -186,6 +199,7 @@ class BatchSettler:
     async def _follow(self) -> bool:
         """Advance the open batches. Returns whether one of them was sent and is not mined yet."""
         newest = await self._client.block()
+        self._followed_hash = newest.hash
         confirmed = await self._confirmed_block(newest)
         for batch in await self._store.open_batches():
             mined = await self._mined(batch)
