@@ -11,7 +11,7 @@ PACKAGE = ROOT / "api" / "rackstream"
 
 BASE = {
     "types", "errors", "clock", "concurrency", "logs", "formatting", "version", "proxies",
-    "config_files", "schemas", "http_client",
+    "config_files", "schemas", "http_client", "tls",
 }  # fmt: skip
 """Open to every room."""
 
@@ -38,6 +38,7 @@ MAY_IMPORT = {
     "concurrency": set(),
     "proxies": set(),
     "http_client": set(),
+    "tls": set(),
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},
     "logs": {"errors"},

@@ -55,6 +55,7 @@ from rackstream.service.preflight import findings
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AgentSettings, BillableKind, ClockKind, SourceKind, load
 from rackstream.tables.layout import Layout
+from rackstream.tls import tls_context
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
@@ -106,7 +107,7 @@ async def _check() -> int:
         )
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
-    async with httpx.AsyncClient(timeout=settings.request_timeout_s) as http:
+    async with httpx.AsyncClient(verify=tls_context(), timeout=settings.request_timeout_s) as http:
         return await findings.report(preflight.examine(plan, http))
 
 
@@ -187,7 +188,9 @@ async def _sample_and_send(
     settings: AgentSettings, signer: Signer, outbox: Outbox, source: Source
 ) -> None:
     """Work until cancelled; then store the collected samples."""
-    async with httpx.AsyncClient(timeout=settings.request_timeout_s) as client:
+    async with httpx.AsyncClient(
+        verify=tls_context(), timeout=settings.request_timeout_s
+    ) as client:
         cluster_id = ClusterId(settings.cluster_id)
         domain = agent_domain(settings.chain_id, settings.oracle)
         unregistered_gpus = UnregisteredGpus(

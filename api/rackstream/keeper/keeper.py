@@ -38,6 +38,7 @@ from rackstream.service.transactions.sender import Call, Sender
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.database import Database, DatabaseIdentity
 from rackstream.store.transactions import TransactionState, TransactionStore
+from rackstream.tls import tls_context
 from rackstream.types import Digest
 
 _log = structlog.get_logger(__name__)
@@ -97,7 +98,9 @@ class Keeper:
         self._database = Database(config.database_url)
         self._transactions = TransactionStore(self._database)
         self._platform = platform = Platform(client, deployment)
-        self._http = httpx.AsyncClient(limits=httpx.Limits(max_connections=None))
+        self._http = httpx.AsyncClient(
+            verify=tls_context(), limits=httpx.Limits(max_connections=None)
+        )
         context = TaskContext(platform, self.address, config.min_usd6, self.metrics.registry)
         self._finders = config.finders(context, self._http)
         self._sender = Sender(

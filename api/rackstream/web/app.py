@@ -58,6 +58,7 @@ from rackstream.features.votes.routes import routes as votes_routes
 from rackstream.index.chain_index import ChainIndex
 from rackstream.kit.web.event_streams import EventStreams
 from rackstream.kit.web.site import Site
+from rackstream.service.web.application import add_routes
 from rackstream.service.web.request_log import RequestLog
 from rackstream.types import LOCAL_CHAIN_ID
 from rackstream.web import cluster_pages, front_page, market_pages, outcomes, pages, trial_account
@@ -187,11 +188,11 @@ def create_app(
     api = create_api(ROUTES, cors_origins)
     app.state.site = api.state.site = site
     for routes in ROUTES:
-        app.include_router(routes.pages)
+        add_routes(app, routes.pages)
     for routes in ROUTES:
-        app.include_router(routes.wallets)
+        add_routes(app, routes.wallets)
     if trial_account.has_trial_account(deployment):
-        app.include_router(trial_account.router)
+        add_routes(app, trial_account.router)
     app.mount("/static", StaticFiles(directory=_STATIC))
     app.add_exception_handler(RackstreamError, failed_page)
     app.add_exception_handler(HTTPException, refused_page)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,9 +15,10 @@ from pydantic import BaseModel, Field, ValidationError
 
 from rackstream.errors import Busy, InvalidInput, Unavailable, host_of, reason_of
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.kit.caches import Cache, KeyedCache, Turns
+from rackstream.kit.caches import KeyedCache, Turns
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import clock
+from rackstream.tls import tls_context
 from rackstream.types import EPOCH_SECONDS, ClusterId
 from rackstream.web.machine_hours import HOURS
 from rackstream.web.node_states import download
@@ -103,8 +103,6 @@ class GpuMapReader:
     def __init__(self, reporter_urls: Sequence[str]) -> None:
         self._urls = reporter_urls
         self._turns = Turns(1, 8)
-        # Reading the root certificates takes longer than asking a reporter.
-        self._tls = Cache(lambda: asyncio.to_thread(httpx.create_ssl_context), math.inf)
         self._maps = KeyedCache(self._read_map, _KEPT_CLUSTERS)
         self._hours = KeyedCache(self._read_hour, _KEPT_CLUSTERS * HOURS)
 
@@ -131,7 +129,7 @@ class GpuMapReader:
     async def _read_hour(self, key: tuple[ClusterId, int]) -> dict[str, GpuTime]:
         cluster_id, start = key[0], key[1] * EPOCH_SECONDS
         query = f"from={start}&to={start + EPOCH_SECONDS}&step={EPOCH_SECONDS}&byGpu=true"
-        tls = await self._tls.get()
+        tls = await asyncio.to_thread(tls_context)
         async with httpx.AsyncClient(verify=tls, timeout=_TIMEOUT_SECONDS) as http:
             for url in self._urls:
                 address = f"{url.rstrip('/')}/v1/clusters/{cluster_id}/metrics?{query}"

@@ -17,6 +17,7 @@ from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.nodes import NodeCensus, NodeStates
 from rackstream.errors import Incoherent, InvalidInput, Oversized, host_of, reason_of
 from rackstream.kit.caches import KeyedCache
+from rackstream.tls import tls_context
 from rackstream.types import ClusterId
 
 _log = structlog.get_logger("rackstream.web")
@@ -53,7 +54,7 @@ class NodeStateReader:
 
     async def _ask(self, key: tuple[ClusterId, bytes, int]) -> NodeStates | None:
         cluster_id, root, now = key
-        async with httpx.AsyncClient() as http:
+        async with httpx.AsyncClient(verify=tls_context()) as http:
             for url in self._urls:
                 cluster = f"{url.rstrip('/')}/v1/clusters/{cluster_id}"
                 try:

@@ -65,7 +65,7 @@ from rackstream.dev.localnet.services import (
 )
 from rackstream.dev.localnet.setup import first_cluster
 from rackstream.dev.localnet.setup.actors import actors_on
-from rackstream.dev.localnet.workspace import Workspace, claimed, clear
+from rackstream.dev.localnet.workspace import Workspace, claimed, clear, clearing
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.errors import TableRefused
 from rackstream.formatting import dollars, percent
@@ -161,8 +161,8 @@ def _run(
 ) -> DemoResult:
     display = ProgressDisplay(console)
     with claimed(workspace), display.progress, ExitStack() as ending:
-        for folder in (workspace.logs, workspace.state):
-            clear(folder)
+        clear(workspace.logs)
+        ending.enter_context(clearing(workspace.state))
         supervisor = ending.enter_context(Supervisor(display.say))
         task = display.task("reading the traces", 2)
         with _named(options.trace):

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from rackstream.kit.processes import end_with_parent, name_process
+from rackstream.tls import tls_context
 
 _GC_THRESHOLD = 20_000
 
@@ -25,6 +26,7 @@ def main() -> int:
     gc.disable()
     for module in sys.argv[1:]:
         import_module(module)
+    tls_context()
     gc.freeze()
     gc.set_threshold(_GC_THRESHOLD)
     gc.enable()

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import fcntl
 import shutil
+import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,6 +40,20 @@ def clear(folder: Path, keep: str = "") -> None:
             shutil.rmtree(one, ignore_errors=True)
         else:
             one.unlink(missing_ok=True)
+
+
+@contextmanager
+def clearing(folder: Path) -> Iterator[None]:
+    """Replace the folder by an empty one, and delete its files during the block. The files of a
+    database server take seconds."""
+    trash = folder.with_name(f".{folder.name}.old")
+    trash.mkdir(exist_ok=True)
+    if folder.is_dir() and not folder.is_symlink():
+        folder.rename(Path(tempfile.mkdtemp(dir=trash)) / folder.name)
+    clear(folder)
+    with ThreadPoolExecutor(1) as meanwhile:
+        meanwhile.submit(shutil.rmtree, trash, ignore_errors=True)
+        yield
 
 
 @contextmanager

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +22,7 @@ from rackstream.errors import (
     host_of,
     reason_of,
 )
+from rackstream.tls import tls_context
 from rackstream.types import ClusterId
 
 _PATIENCE_SECONDS: Final = 60.0
@@ -32,9 +32,6 @@ _TIMEOUT: Final = httpx.Timeout(30, read=120)
 
 # The reporter is starting, or has not read the block with the new cluster yet.
 _TEMPORARY: Final = frozenset({httpx.codes.NOT_FOUND, httpx.codes.SERVICE_UNAVAILABLE})
-
-# Loading the certificates takes longer than a request.
-_tls = cache(httpx.create_ssl_context)
 
 
 def submit(
@@ -71,7 +68,7 @@ def submit(
 def _send(url: str, gpus: GpuSet, earlier: GpuSet | None) -> httpx.Response:
     """Try the shortest form first. Returns the last answer."""
     path = f"/v1/clusters/{gpus.cluster_id}/gpus"
-    with httpx.Client(verify=_tls()) as client:
+    with httpx.Client(verify=tls_context()) as client:
         if earlier is not None:
             difference = Difference.between(earlier, gpus)
             if max(len(difference.removed), len(difference.added)) <= PAGE_GPUS:
@@ -114,7 +111,7 @@ def download(url: str, cluster_id: int, epoch: int) -> GpuSet:
     """A cluster's manifest in an epoch, as a reporter has it. Raises PeerUnavailable."""
     gpus: list[GpuRecord] = []
     page, pages = 0, 1
-    with httpx.Client(verify=_tls()) as client:
+    with httpx.Client(verify=tls_context()) as client:
         while page < pages:
             path = f"/v1/clusters/{cluster_id}/gpus?epoch={epoch}&page={page}"
             answer = _request("GET", url, path, client=client)

@@ -22,6 +22,7 @@ from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.features.leases.reader.book import PostedLeaseOffer, read_book
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.tls import tls_context
 from rackstream.types import (
     EPOCH_SECONDS,
     UINT32_MAX,
@@ -215,7 +216,7 @@ async def plan_settlement(
     if until <= lease.settled_until_epoch:
         return Plan(note=f"Lease {lease_id} has no unsettled hour that is final.")
     domain = leases_domain(platform.chain_id, contract.address)
-    async with httpx.AsyncClient() as http:
+    async with httpx.AsyncClient(verify=tls_context()) as http:
         agreed = await StatementCollector(http, reporter_urls, domain).collect(
             lease, Epoch(until), await platform.oracle.reporters()
         )

@@ -13,6 +13,7 @@ from rackstream.domain.telemetry.rules import RuleSchedule, parse_schedule
 from rackstream.domain.telemetry.shards import parse_shard_roots
 from rackstream.errors import GpuSetUnknown, Malformed, PeerUnavailable, ProposalRefused, reason_of
 from rackstream.oracle.peers.proposals import MAX_PROPOSAL_BYTES, parse_ids
+from rackstream.tls import tls_context
 from rackstream.types import (
     MAX_BATCH_BYTES,
     UINT32_MAX,
@@ -251,7 +252,9 @@ def connect(
     urls: Mapping[Address, str], own: Address, timeout_seconds: float
 ) -> tuple[httpx.AsyncClient, dict[Address, Peer]]:
     """An HTTP client, which the caller closes, and the peers by address."""
-    client = httpx.AsyncClient(timeout=timeout_seconds, follow_redirects=False)
+    client = httpx.AsyncClient(
+        verify=tls_context(), timeout=timeout_seconds, follow_redirects=False
+    )
     return client, {
         address: Peer(address, url, client) for address, url in urls.items() if address != own
     }

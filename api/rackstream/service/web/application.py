@@ -93,12 +93,17 @@ def make_api(
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     for router in routers:
-        app.include_router(router)
+        add_routes(app, router)
     problems.install(app, for_openai_clients=for_openai_clients)
     app.add_middleware(RequestLog)
     _add_definitions(app, definitions)
     _add_docs(app)
     return app
+
+
+def add_routes(app: FastAPI, router: APIRouter) -> None:
+    """As `include_router`, which would analyse every route again during the first request."""
+    app.routes.extend(router.routes)
 
 
 def _add_docs(app: FastAPI) -> None:
