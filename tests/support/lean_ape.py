@@ -12,6 +12,7 @@ from typing import Final
 from unittest.mock import Mock
 
 import ape_test.accounts
+import eth_utils.address
 import requests
 from ape.api import NetworkAPI, PluginConfig, ProviderAPI
 from ape.contracts import ContractContainer
@@ -42,6 +43,7 @@ def make_lean() -> None:
     _read_settings_once()
     _look_up_contracts_once()
     _derive_accounts_once()
+    _check_addresses_once()
     _ask_for_no_proxies()
     _ask_the_node_less()
     _start_lean_anvil()
@@ -94,6 +96,15 @@ def _look_up_contracts_once() -> None:
 def _derive_accounts_once() -> None:
     """Ape derives all keys from the mnemonic whenever it lists the accounts."""
     ape_test.accounts.generate_dev_accounts = cache(ape_test.accounts.generate_dev_accounts)
+
+
+def _check_addresses_once() -> None:
+    """Ape computes an address's checksum several times for each call."""
+    checksum = eth_utils.address.to_checksum_address
+    of_text = cache(checksum)
+    eth_utils.address.to_checksum_address = lambda value: (
+        of_text(value) if type(value) is str else checksum(value)
+    )
 
 
 def _ask_for_no_proxies() -> None:

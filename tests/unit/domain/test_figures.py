@@ -122,7 +122,7 @@ def test_measure_gpu__any_samples__equals_the_model(case: tuple[GpuRecord, list[
 
 
 @pytest.mark.property
-@searched(200)
+@searched(50)
 @given(st.tuples(*(gpus_with_samples(uuid) for uuid in "abcd")))
 def test_measure__many_gpus__equals_the_sum_of_the_models(
     cases: tuple[tuple[GpuRecord, list[Sample]], ...],

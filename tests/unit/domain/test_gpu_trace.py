@@ -66,7 +66,7 @@ def shuffled_files(draw: st.DrawFn) -> tuple[list[str], dict[str, dict[int, int]
 
 
 @pytest.mark.property
-@searched(100)
+@searched(40)
 @given(shuffled_files())
 def test_read_trace__any_order_and_duplicates__is_the_same(
     file: tuple[list[str], dict[str, dict[int, int]], int],

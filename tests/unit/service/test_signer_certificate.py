@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
 
+import httpx
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -23,6 +24,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from rackstream.errors import KeyRefused, SignerUnavailable
+from rackstream.service.transactions import remote_signer
 from rackstream.service.transactions.remote_signer import RemoteSigner
 from rackstream.types import Address
 
@@ -59,6 +61,7 @@ def certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     path = tmp_path / "reporter.pem"
     path.write_bytes(_pem(NoEncryption()))
     monkeypatch.setenv("SSL_CERT_FILE", str(path))
+    monkeypatch.setattr(remote_signer, "tls_context", httpx.create_ssl_context)
     return path
 
 

@@ -38,6 +38,7 @@ from rackstream.errors import (
     host_of,
     reason_of,
 )
+from rackstream.tls import tls_context
 from rackstream.types import Address, Signature
 
 _log = structlog.get_logger(__name__)
@@ -207,17 +208,18 @@ class RemoteSigner:
 
 def _tls(certificate_file: Path | None) -> ssl.SSLContext:
     """The default settings for TLS, with a client certificate."""
+    if certificate_file is None:
+        return tls_context()
     context = httpx.create_ssl_context()
-    if certificate_file is not None:
-        try:
-            context.load_cert_chain(certificate_file, password=_refuse_password)
-        except (OSError, ValueError) as error:
-            # An SSLError is an OSError.
-            raise KeyRefused(
-                f"{certificate_file} is not a PEM file with a certificate and its private key,"
-                f" without a password: {reason_of(error)}",
-                value=str(certificate_file),
-            ) from None
+    try:
+        context.load_cert_chain(certificate_file, password=_refuse_password)
+    except (OSError, ValueError) as error:
+        # An SSLError is an OSError.
+        raise KeyRefused(
+            f"{certificate_file} is not a PEM file with a certificate and its private key,"
+            f" without a password: {reason_of(error)}",
+            value=str(certificate_file),
+        ) from None
     return context
 
 
