@@ -7,7 +7,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -44,12 +44,14 @@ def clear(folder: Path, keep: str = "") -> None:
 
 @contextmanager
 def clearing(folder: Path) -> Iterator[None]:
-    """Replace the folder by an empty one, and delete its files during the block. The files of a
-    database server take seconds."""
+    """Empty the folder at once, and delete its files during the block. Deleting a database server's
+    files takes seconds."""
     trash = folder.with_name(f".{folder.name}.old")
     trash.mkdir(exist_ok=True)
-    if folder.is_dir() and not folder.is_symlink():
-        folder.rename(Path(tempfile.mkdtemp(dir=trash)) / folder.name)
+    if not folder.is_symlink():
+        # It can be missing, or a mount point.
+        with suppress(OSError):
+            folder.rename(Path(tempfile.mkdtemp(dir=trash)) / folder.name)
     clear(folder)
     with ThreadPoolExecutor(1) as meanwhile:
         meanwhile.submit(shutil.rmtree, trash, ignore_errors=True)

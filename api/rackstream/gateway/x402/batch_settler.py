@@ -192,7 +192,7 @@ class BatchSettler:
         await self._reservations.flush()
         await self._sender.record_outcomes()
         self._is_sending = await self._follow()
-        if not self._is_sending and await self._form():
+        while not self._is_sending and await self._form():
             self._is_sending = await self._follow()
         return not await self._store.open_batches()
 
