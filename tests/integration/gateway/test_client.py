@@ -107,6 +107,9 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(shop: Shop
         assert answered.text
         assert "".join(client.stream("What is a row?", max_tokens=20))
         balance = client.balance()
+        # The gateway frees the stream's reservation after its last event.
+        left = 5 * USD - before - balance.spent_usd6
+        until(lambda: client.balance().available_usd6 == left, "the rest available")
         receipt = client.get(f"/v1/receipts/{answered.receipt_id}")
     terms = Terms(LOCAL_CHAIN_ID, shop.payments, shop.gateway.address, shop.stablecoin)
     assert client.channel.terms == terms
@@ -114,7 +117,6 @@ def test_client__url_and_key_alone__is_served_after_use_as_an_api_key(shop: Shop
     spent = int(channel_of(customer)["spentUsd6"])
     assert answered.charge_usd6 is not None
     assert answered.charge_usd6 < balance.spent_usd6 == spent - before
-    assert balance.available_usd6 == 5 * USD - spent
     until(lambda: shop.collected(customer) == spent, "what was used collected")
 
 
