@@ -30,7 +30,7 @@ ASKED = {
 
 @pytest.fixture(scope="module")
 def shop(stage, postgres, tmp_path_factory):
-    """Its own, because late collections of other files' charges would add to the income."""
+    """A separate shop: charges of other test files, collected late, would add to the income."""
     shop = Shop.open(stage, tmp_path_factory.mktemp("paying"), postgres.url("paying"))
     yield shop
     shop.close()

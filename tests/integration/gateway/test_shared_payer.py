@@ -18,7 +18,7 @@ RIVAL = Account(29, "rival")
 
 @pytest.fixture(scope="module")
 def shop(stage, postgres, tmp_path_factory):
-    """Its own, because late collections of other files' charges would add to the income."""
+    """A separate shop: charges of other test files, collected late, would add to the income."""
     shop = Shop.open(stage, tmp_path_factory.mktemp("shared_payer"), postgres.url("shared_payer"))
     yield shop
     shop.close()

@@ -36,7 +36,8 @@ async def test_refresh__same_set_id_on_another_fork__reads_its_reporters(
             seen.append(await watch.refresh())
 
     assert seen[0].reporter_set_id == seen[1].reporter_set_id
-    assert [one.reporters for one in seen] == [(holder.address,), (other_holder.address,)]
+    assert seen[0].reporters == (holder.address,)
+    assert seen[1].reporters == (other_holder.address,)
 
 
 async def test_refresh__several_clusters__are_read_together(watch, oracle, scenario, holder):
@@ -51,6 +52,6 @@ async def test_refresh__several_clusters__are_read_together(watch, oracle, scena
     ):
         snapshot = await watch.refresh()
 
-    assert snapshot.next_epochs == {one: oracle.nextEpoch(one) for one in ids}
+    assert snapshot.next_epochs == {cluster_id: oracle.nextEpoch(cluster_id) for cluster_id in ids}
     assert len(set(snapshot.next_epochs.values())) == 4
     assert execute.call_count == 1 + 2

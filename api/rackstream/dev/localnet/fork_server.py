@@ -26,6 +26,7 @@ def main() -> int:
     gc.disable()
     for module in sys.argv[1:]:
         import_module(module)
+    # The services inherit it, with the root certificates of this process's environment.
     tls_context()
     gc.freeze()
     gc.set_threshold(_GC_THRESHOLD)

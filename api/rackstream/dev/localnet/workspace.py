@@ -49,7 +49,7 @@ def clearing(folder: Path) -> Iterator[None]:
     trash = folder.with_name(f".{folder.name}.old")
     trash.mkdir(exist_ok=True)
     if not folder.is_symlink():
-        # It can be missing, or a mount point.
+        # A missing folder or a mount point cannot be moved.
         with suppress(OSError):
             folder.rename(Path(tempfile.mkdtemp(dir=trash)) / folder.name)
     clear(folder)
