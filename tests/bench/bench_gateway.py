@@ -33,6 +33,7 @@ from tests.bench.gateway.speed import (
     measure_latency,
     measure_throughput,
 )
+from tests.support.database import Postgres
 from tests.support.reporting import GPU_SETS
 from tests.support.stage import make_stage
 
@@ -42,11 +43,11 @@ PARTS = ("latency", "short", "direct", "long", "replay", "paying-out", "sharing"
 
 
 @pytest.fixture
-def postgres() -> Iterator[EmbeddedPostgres]:
+def postgres() -> Iterator[Postgres]:
     """With durable commits, which the tests' own server does without."""
     with (
         TemporaryDirectory(prefix="rackstream-postgres-") as folder,
-        EmbeddedPostgres(Path(folder) / "data") as server,
+        Postgres(Path(folder) / "data") as server,
     ):
         yield server
 

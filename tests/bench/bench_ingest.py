@@ -8,11 +8,11 @@ from tempfile import TemporaryDirectory
 
 from rich.console import Console
 
-from rackstream.store.embedded import EmbeddedPostgres
 from tests.bench.ingest import limits
 from tests.bench.ingest.runs import four_reporters, one_reporter
 from tests.bench.ingest.site import NODE_GPUS, Site
 from tests.bench.tables import FOLDER, WIDTH, Aim, Table, aims
+from tests.support.database import Postgres
 
 MILLION = 1_000_000
 
@@ -36,7 +36,7 @@ async def test_ingest__an_hour_of_each_size__published(request, tmp_path_factory
     # A server of its own, which writes through to the disk.
     with (
         TemporaryDirectory(prefix="rackstream-postgres-") as folder,
-        EmbeddedPostgres(Path(folder) / "data") as postgres,
+        Postgres(Path(folder) / "data") as postgres,
     ):
         results["limitsPerCpuSecond"] = {
             "signatureRecovery": round(limits.recoveries()),

@@ -31,7 +31,6 @@ from rackstream.index.indexer import ChainIndexer
 from rackstream.index.queries import IndexQueries
 from rackstream.store.chain_index import ChainIndexStore, IndexBatch
 from rackstream.store.database import Database
-from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 from rackstream.web.history import account_history, cluster_history
 from tests.bench.tables import FOLDER, WIDTH, Aim, aims
@@ -40,7 +39,7 @@ from tests.bench.web.full_index import FullIndex, account
 from tests.bench.web.visits import first_visit, ticking_errors
 from tests.browser.conftest import browser
 from tests.browser.test_pages import LOOKS
-from tests.support.database import url
+from tests.support.database import Postgres, url
 from tests.support.marketplace import Marketplace, open_marketplace
 from tests.support.pages import text_of
 from tests.support.ports import standing_ports
@@ -117,15 +116,15 @@ def _note_times(name: str, seconds: Sequence[float], **more: float) -> None:
 
 
 @pytest.fixture(scope="module")
-def postgres() -> Iterator[EmbeddedPostgres]:
+def postgres() -> Iterator[Postgres]:
     """A server whose commits wait for the disk, unlike that of the tests."""
-    with TemporaryDirectory() as folder, EmbeddedPostgres(Path(folder) / "data") as server:
+    with TemporaryDirectory() as folder, Postgres(Path(folder) / "data") as server:
         yield server
 
 
 @pytest.fixture(scope="module")
 def full_index() -> Iterator[FullIndex]:
-    with TemporaryDirectory() as folder, EmbeddedPostgres(Path(KEPT or folder) / "data") as server:
+    with TemporaryDirectory() as folder, Postgres(Path(KEPT or folder) / "data") as server:
         index = FullIndex(server.url("full_index"), SCALE)
         _figures["rows"] = index.fill()
         yield index
