@@ -1,31 +1,41 @@
 """Ports for the servers that tests start.
 
-They lie below the range for outgoing connections, and each of pytest's workers has its own. So
+They lie below the range for outgoing connections, and each process has a block of its own. So
 nothing takes a port before its server starts, or while it is down.
 """
 
 from __future__ import annotations
 
-import os
-import random
+import atexit
+import socket
+from functools import cache
 
 from rackstream.kit.processes import is_free
 
-_PER_WORKER = 1_000
-_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_FIRST = 20_000 + _WORKER % 12 * _PER_WORKER
+_BLOCK = 500
+_next = 1
 
-# Two runs on one machine begin at different ports.
-_next = random.SystemRandom().randrange(_PER_WORKER)
+
+@cache
+def _own_block() -> int:
+    """The first port of a block. Holding it reserves the block, also against other runs."""
+    for first in range(20_000, 32_000, _BLOCK):
+        try:
+            atexit.register(socket.create_server(("127.0.0.1", first)).close)
+        except OSError:
+            continue
+        return first
+    raise AssertionError("other test runs hold all blocks of ports")
 
 
 def standing_ports(count: int) -> list[int]:
     """Consecutive free ports."""
     global _next
-    for _ in range(_PER_WORKER):
-        start = _next if _next + count <= _PER_WORKER else 0
+    first = _own_block()
+    for _ in range(_BLOCK):
+        start = _next if _next + count <= _BLOCK else 1
         _next = start + count
-        ports = list(range(_FIRST + start, _FIRST + _next))
+        ports = list(range(first + start, first + _next))
         if all(map(is_free, ports)):
             return ports
-    raise AssertionError(f"no {count} free ports from {_FIRST} on")
+    raise AssertionError(f"no {count} free ports from {first} on")
