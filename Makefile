@@ -63,7 +63,7 @@ SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibilit
 INVARIANTS := '*Invariants.t.sol'
 WORKERS ?= 3
 # Slow tests wait more.
-test-slow: WORKERS = 4
+test-slow: WORKERS = 5
 # The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
 PYTEST := PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 

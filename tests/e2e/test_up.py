@@ -27,6 +27,7 @@ from rackstream.dev.localnet.customers.leases import bill_usd6
 from rackstream.kit.processes import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 from tests.e2e.conftest import ROOT, Command, end_and_look
+from tests.e2e.owners import vote_and_enforce
 from tests.e2e.visitor import invest_ask_and_claim
 from tests.support.forked import run_forked
 from tests.support.ports import standing_ports
@@ -173,11 +174,13 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     def seen():
         return asyncio.run(_seen(anvil_port, records))
 
-    _assert_continues(up, partial(start, "up", arguments), seen, gateway, receipt_id)
+    up = _assert_continues(up, partial(start, "up", arguments), seen, gateway, receipt_id)
+    asyncio.run(vote_and_enforce(up, anvil_port, f"http://127.0.0.1:{till + 2}", records))
+    assert end_and_look(up, signal.SIGINT) == (0, [])
 
 
 def _assert_continues(up, start_again, seen, gateway, receipt_id):
-    """After an interruption of some hours, and after a crash."""
+    """After an interruption of some hours, and after a crash. Returns the last run."""
     key, (before, earned, _) = _printed(up.text(), "an API key to try"), seen()
     assert end_and_look(up, signal.SIGINT) == (0, [])
     assert "all processes have ended" in up.text()
@@ -208,7 +211,7 @@ def _assert_continues(up, start_again, seen, gateway, receipt_id):
     _ask(gateway, key)
     # The crash undid the blocks after the last checkpoint; their income is paid again.
     up.wait_until("the income again", lambda: seen()[1] >= earned_later)
-    assert end_and_look(up, signal.SIGINT) == (0, [])
+    return up
 
 
 def test_up__broken_state__is_refused_and_kept(start, tmp_path):

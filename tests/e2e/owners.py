@@ -3,7 +3,6 @@
 import time
 
 import httpx
-import pytest
 from playwright.async_api import async_playwright, expect
 
 from rackstream.chain import deployments, roles
@@ -16,7 +15,6 @@ from rackstream.types import LOCAL_CHAIN_ID
 from tests.browser.conftest import DESKTOP, chromium_path, follow
 from tests.browser.test_pages import check_looks
 from tests.e2e.conftest import ROOT
-from tests.support.ports import standing_ports
 
 DAY = 86_400
 PATIENCE_MS = 180_000
@@ -57,16 +55,9 @@ class Visit:
             rpc(self.port, "evm_mine")
 
 
-@pytest.mark.chaos
-async def test_up__holder_and_lender_in_a_browser__operator_is_dismissed_and_lender_outbid(
-    start, tmp_path
-):
-    port, till, records = standing_ports(1)[0], standing_ports(3)[0], tmp_path / "deployments"
-    ports = {"anvil": port, "reporter": standing_ports(4)[0], "gateway": till, "web": till + 2}
-    arguments = [f"--{name}-port={number}" for name, number in ports.items()]
-    executable, web = chromium_path(), f"http://127.0.0.1:{till + 2}"
-    up = start("up", [*arguments, f"--deployments={records}"])
-    up.wait_until("everything up", lambda: "everything is running" in up.text())
+async def vote_and_enforce(up, port, web, records):
+    """The operator is dismissed, and a lender is outbid. It moves the clock by most of a year."""
+    executable = chromium_path()
     client = ChainClient(f"http://127.0.0.1:{port}", chain_id=LOCAL_CHAIN_ID)
     expect.set_options(timeout=PATIENCE_MS)
     try:
