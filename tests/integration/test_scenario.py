@@ -53,6 +53,7 @@ def test_live__outage_then_refinancing__holders_decide_and_income_returns(tmp_pa
         months=5,
         tariff_usd6=92_901,  # Costs then have fractions of a unit.
         watts=701,
+        utilisation_bps=9_750,
         loans=(LoanPlan(900_000 * USD, 1_000, 60), LoanPlan(380_000 * USD, 1_500, 60)),
         outage=Outage(month=2, vote_month=2),
         refinancing=Refinancing(month=4, rate_bps=600, payments=60),

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rackstream.dev.scenario.exact_model import LifeModel, LoanModel
 from rackstream.dev.scenario.payment_reserve import reserve_results
 from rackstream.dev.scenario.plan import DAY, MONTH_SECONDS, USD, LoanPlan
 from rackstream.dev.scenario.presets import PRESETS
+from rackstream.domain.revenue.exact_model import LifeModel
 from tests.model.facility import FacilityModel, Terms, level_payments
 
 STARTER = PRESETS["starter"]
@@ -15,7 +15,7 @@ LOAN = LoanPlan(1_000_001 * USD + 7, 1_234, 7)
 
 
 def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fractions():
-    ours = LoanModel(LOAN, 0)
+    ours = LOAN.lent_at(0)
     table = level_payments(LOAN.rate_bps, LOAN.payments)
     theirs = FacilityModel(
         Terms(LOAN.principal_usd6, LOAN.rate_bps, 1, 60 * DAY, table), now=0, full_since=0
@@ -44,8 +44,8 @@ def test_loan__with_uneven_payments_and_a_sweep__follows_the_agreement_in_fracti
 
 
 def test_distribute__whatever_comes_in__every_unit_is_somebodys():
-    model = LifeModel(STARTER, 0, (7 * USD, 3 * USD))
-    model.loans = [LoanModel(loan, 0) for loan in STARTER.loans]
+    model = LifeModel(STARTER.cost_terms, 0, (7 * USD, 3 * USD))
+    model.loans = [loan.lent_at(0) for loan in STARTER.loans]
     for day, income in enumerate((0, 1, 10**9 + 1, 5, 10**12 + 3), 1):
         model.report(24, STARTER.energy_wh(1))
         model.receive(income)

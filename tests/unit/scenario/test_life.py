@@ -22,7 +22,7 @@ from rackstream.dev.scenario.offered_cluster import (
     Investor,
 )
 from rackstream.dev.scenario.outcome import LifeOutcome
-from rackstream.dev.scenario.payment_reserve import RESERVE_DAYS
+from rackstream.dev.scenario.payment_reserve import RESERVE_DAYS, projected
 from rackstream.dev.scenario.plan import USD, LifePlan
 from rackstream.dev.scenario.presets import PRESETS
 from rackstream.dev.scenario.scenario_file import parse_plan
@@ -82,7 +82,7 @@ class ModelledChain:
         return int(self.life._model.loans[loan].due(now))
 
     def scheduledUsd6(self, loan: int, now: int) -> int:
-        return int(self.life._model.loans[loan].allowed(now))
+        return int(self.life._model.loans[loan].service.scheduled_down(now))
 
     def balanceOf(self, _: object, address: str) -> int:
         model, plan = self.life._model, self.life._plan
@@ -95,7 +95,7 @@ class ModelledChain:
             "waterfall": model.reserve + model.undistributed,
         }
         for lender, loan in zip(LENDERS, model.loans, strict=False):
-            balances[lender.address] = loan.lender.of(loan.plan.principal_usd6)
+            balances[lender.address] = loan.lender.of(loan.service.lent_usd6)
         return int(balances.get(address, 0))
 
 
@@ -124,7 +124,7 @@ def live(chain: ModelledChain, monkeypatch: pytest.MonkeyPatch) -> Live:
             facilities=tuple(map(Loan, range(len(plan.loans)))),
             cluster_id=1,
             investors=(OWNER,),
-            reports=SimpleNamespace(post=lambda *_, busy, down: None),
+            reports=SimpleNamespace(post=lambda *_, busy_bps, down: None),
         )
         chain.life = life.Life(offered, lambda _: None)
         return chain.life.run()
@@ -139,6 +139,21 @@ def test_run__a_loan_repaid_during_a_sweep__ends_the_sweep(live):
     assert swept[-1].debts == (0,)
     assert all(month.holders for month in outcome.months[34:])
     assert any("Cash sweep in months 14–33:" in note for note in notes(outcome))
+
+
+@pytest.mark.parametrize("name", ["starter", "rents-fall", "colossus", "rent-by-quarter"])
+def test_run__a_preset__pays_the_holders_what_the_outlook_says(live, name):
+    plan = PRESETS[name]
+    paid = [month.holders for month in live(plan).months]
+    assert paid == [payday.holders_usd6 for payday, _ in projected(plan)]
+
+
+def test_run__a_utilisation__lowers_rent_and_energy(live):
+    text = EXAMPLE.replace("utilisationPercent = 100", "utilisationPercent = 75")
+    month = live(parse_plan(tomllib.loads(text, parse_float=str))).months[2]
+    assert month.income == 64 * 540 * 2_200_000
+    # 547.5 W × 1.3 × $0.0929 a kWh, and $0.25.
+    assert month.operator == pytest.approx(64 * 720 * 316_121.575, abs=1)
 
 
 def test_run__sold_with_rent_paid_in_advance__the_rest_is_owed_to_customers(live):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.dev.scenario.plan import HOUR
+from rackstream.dev.scenario.plan import BPS, HOUR
 from rackstream.dev.scenario.quiet_chain import PlannedCall
 from rackstream.domain.signing.eip712 import Eip712Domain, word
 from rackstream.domain.signing.hashing import keccak256
@@ -57,12 +57,12 @@ class HourlyReports:
     gpus: int
 
     def post(
-        self, sender: Address, first: int, count: int, energy_wh: int, *, busy: bool, down: bool
+        self, sender: Address, first: int, count: int, energy_wh: int, *, busy_bps: int, down: bool
     ) -> PlannedCall:
         """A transaction with the reports of `count` epochs. All GPUs are in the same state."""
         seconds = self.gpus * HOUR
         available = 0 if down else seconds
-        used = available if busy else 0
+        used = available * busy_bps // BPS
         figures = ClusterFigures(self.cluster_id, energy_wh, seconds, available, used, used)
         report, packed = ClusterReport(figures, Digest(bytes(32))), figures.pack()
         calls = [self._call(Epoch(epoch), report, packed) for epoch in range(first, first + count)]

@@ -6,6 +6,7 @@
 3. Decide as trustee and lenders would: sweep cash while income covers debt service too little,
    auction the GPUs after a default. The holders vote on a new operator and on a refinancing.
 4. Let the last income stream out, pay everybody, and count every dollar.
+5. Compare each month with what an outlook would have said.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ from typing import Final
 from rackstream.chain import roles
 from rackstream.chain.views import IncomeKind
 from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.dev.scenario.exact_model import LifeModel, LoanModel
 from rackstream.dev.scenario.holder_vote import ACT_DAY, HolderVote, VehicleCall
 from rackstream.dev.scenario.offered_cluster import (
     ANYONE,
@@ -46,17 +46,18 @@ from rackstream.dev.scenario.outcome import (
     Sale,
     VoteResult,
 )
+from rackstream.dev.scenario.payment_reserve import projected
 from rackstream.dev.scenario.plan import (
     BPS,
     DAY,
     HOUR,
-    MONTH_HOURS,
     MONTH_SECONDS,
     TEST_DAYS,
     USD,
     LifeEnding,
 )
 from rackstream.dev.scenario.quiet_chain import PlannedCall, call
+from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
 
@@ -124,10 +125,10 @@ class Life:
         plan = self._plan
         self._now = install(self._offered)
         holdings = tuple(one.shares * USD for one in self._offered.investors)
-        self._model = LifeModel(plan, self._now, holdings)
+        self._model = LifeModel(plan.cost_terms, self._now, holdings)
         self._pass_days(TEST_DAYS, 0)
         self._waiting += accept_and_lend(self._offered)
-        self._model.loans = [LoanModel(loan, self._now) for loan in plan.facilities]
+        self._model.loans = [loan.lent_at(self._now) for loan in plan.facilities]
         nothing = (0,) * len(plan.facilities)
         self._before = _Totals(0, nothing, 0, 0, 0, nothing)
         self._pay(0)
@@ -138,6 +139,8 @@ class Life:
             self._pay(month, refinancing)
             if self._sale is not None:
                 break
+        if plan.outage is None and plan.refinancing is None:
+            self._compare_outlook()
         return self._settle()
 
     # -------------------------------------------------------------- a month
@@ -162,10 +165,10 @@ class Life:
 
     def _report(self, hours: int, month: int) -> None:
         energy_wh, is_down = self._plan.energy_wh(month), self._plan.is_down(month)
-        is_busy = energy_wh == self._plan.energy_wh(0)
+        busy_bps = self._plan.busy_bps(month)
         reports, first = self._offered.reports, self._now // HOUR
         self._waiting.append(
-            reports.post(ANYONE.address, first, hours, energy_wh, busy=is_busy, down=is_down)
+            reports.post(ANYONE.address, first, hours, energy_wh, busy_bps=busy_bps, down=is_down)
         )
         self._model.report(hours, energy_wh, self._plan.gpus if is_down else 0)
 
@@ -358,9 +361,7 @@ class Life:
                 for number, one in enumerate(offered.investors)
             ),
             lenders=tuple(
-                LenderResult(
-                    loan.plan.principal_usd6, loan.lender.of(loan.plan.principal_usd6), debt
-                )
+                LenderResult(loan.service.lent_usd6, loan.lender.of(loan.service.lent_usd6), debt)
                 for loan, debt in zip(model.loans, debts, strict=True)
             ),
             operator=model.operator,
@@ -444,8 +445,7 @@ class Life:
                 service += state[5] - self._before.interest[number] + before - after
         self._equal(f"month {month}", figures)
         costs = operator + short
-        earned = plan.gpus * MONTH_HOURS * plan.rent_usd6(month)
-        after_costs = earned - (costs - self._before.costs)
+        after_costs = plan.earned_usd6(month) - (costs - self._before.costs)
         result = MonthResult(
             number=month,
             income=income,
@@ -468,6 +468,20 @@ class Life:
         )
         self._before = _Totals(operator, tuple(assigned), reserve, holders, costs, tuple(interest))
         return result
+
+    def _compare_outlook(self) -> None:
+        """An outlook knows no auction, so the comparison ends with the first default."""
+        for month, (payday, _) in zip(self._months, projected(self._plan), strict=False):
+            figures = {
+                "the operator's money": (month.operator, payday.operator_usd6),
+                "the lenders' money": (sum(month.lenders), payday.lenders_usd6),
+                "the holders' money": (month.holders, payday.holders_usd6),
+                "the coverage": (month.coverage_bps or 0, payday.coverage_bps or 0),
+                "the default": (month.is_default, payday.is_default),
+            }
+            self._equal(f"the outlook's month {month.number}", figures)
+            if month.is_default:
+                break
 
     def _count_votes(self, vote: HolderVote) -> VoteResult:
         (in_favour, against), expected = vote.counted(), vote.expected
@@ -495,7 +509,7 @@ class Life:
                 for number, one in enumerate(offered.investors)
             },
             **{
-                lender.name: (lender.address, loan.lender.of(loan.plan.principal_usd6))
+                lender.name: (lender.address, loan.lender.of(loan.service.lent_usd6))
                 for lender, loan in zip(LENDERS, model.loans, strict=False)
             },
             "the operator": (OPERATOR.address, first),

@@ -1,11 +1,12 @@
-"""Models the effect of a reserve for operating cost and debt service. No contract has one."""
+"""Runs a plan as an outlook does, without contracts. That also shows the effect of a reserve for
+operating cost and debt service, which no contract has."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.dev.scenario.exact_model import LifeModel, LoanModel
 from rackstream.dev.scenario.plan import (
     DAY,
     HOUR,
@@ -15,6 +16,7 @@ from rackstream.dev.scenario.plan import (
     USD,
     LifePlan,
 )
+from rackstream.domain.revenue.exact_model import LifeModel, Month, Payday, paydays
 
 RESERVE_DAYS: Final = (0, 30, 60, 90)
 
@@ -45,30 +47,29 @@ def reserve_results(plan: LifePlan) -> tuple[ReserveResult, ...]:
 
 def monthly_need_usd6(plan: LifePlan) -> int:
     """The most that a month's operation can cost, and the first payments of all loans."""
-    operator = LifeModel(plan, 0, (USD,)).operator_due(MONTH_SECONDS)
-    return operator + sum(LoanModel(loan, 0).due(MONTH_SECONDS) for loan in plan.loans)
+    operator = LifeModel(plan.cost_terms, 0, (USD,)).operator_due(MONTH_SECONDS)
+    return operator + sum(loan.lent_at(0).due(MONTH_SECONDS) for loan in plan.loans)
+
+
+def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, LifeModel]]:
+    """Each payday from 0 on, and the model after it. It knows no outage, refinancing or sale."""
+    model = LifeModel(plan.cost_terms, 0, (plan.shares * USD,), cushion_usd6=cushion_usd6)
+    model.report(TEST_DAYS * DAY // HOUR, plan.energy_wh(0))
+    model.loans = [loan.lent_at(TEST_DAYS * DAY) for loan in plan.loans]
+    months = (
+        Month(MONTH_HOURS if n else 0, plan.energy_wh(n), plan.earned_usd6(n), plan.income_usd6(n))
+        for n in range(plan.months + 1)
+    )
+    return ((payday, model) for payday in paydays(model, months, plan.coverage_bps))
 
 
 def _life(plan: LifePlan, days: int) -> ReserveResult:
     target = monthly_need_usd6(plan) * days * DAY // MONTH_SECONDS
-    model = LifeModel(plan, 0, (plan.shares * USD,), cushion_usd6=target)
-    now = TEST_DAYS * DAY
-    model.report(now // HOUR, plan.energy_wh(0))
-    model.loans = [LoanModel(loan, now) for loan in plan.loans]
-    shortest, defaults = (0, 0), 0
-    for month in range(plan.months + 1):
+    shortest, defaults, holders = (0, 0), 0, 0
+    for month, (payday, model) in enumerate(projected(plan, target)):
         if month:
-            now += MONTH_SECONDS
-            model.report(MONTH_HOURS, plan.energy_wh(month))
-        # As in the run, a day before the payday.
-        was_in_default = any(loan.is_in_default(now - DAY) for loan in model.loans)
-        model.receive(plan.income_usd6(month))
-        model.give_back(now)
-        model.distribute(now)
-        for loan in model.loans:
-            loan.book(now)
-        short = model.short_usd6(now)
-        if month:
+            short = model.short_usd6(model.hours * HOUR)
             shortest = max(shortest[0], short[0]), max(shortest[1], short[1])
-        defaults += was_in_default or any(loan.is_in_default(now) for loan in model.loans)
-    return ReserveResult(days, target, *shortest, defaults, model.holders)
+        defaults += payday.is_default
+        holders += payday.holders_usd6
+    return ReserveResult(days, target, *shortest, defaults, holders)

@@ -11,7 +11,12 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Final
 
+from rackstream.domain.revenue.debt_service import DebtService
+from rackstream.domain.revenue.exact_model import LoanModel
+from rackstream.domain.revenue.repayment_tables import level_payments
+from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.errors import Incoherent, InvalidInput, Malformed, Oversized
+from rackstream.types import Epoch
 
 USD: Final = 10**6
 BPS: Final = 10_000
@@ -64,6 +69,10 @@ class LoanPlan:
     rate_bps: int
     payments: int
 
+    def lent_at(self, second: int) -> LoanModel:
+        table = level_payments(self.rate_bps, self.payments)
+        return LoanModel(DebtService(self.principal_usd6, self.rate_bps, second, table), second)
+
 
 @dataclass(frozen=True)
 class RentFrom:
@@ -105,6 +114,7 @@ class LifePlan:
             until the reserve has `reserve_target_usd6`.
         on_order_bps: The part of the shares' money that the supplier gets with the order.
         loans: By seniority.
+        utilisation_bps: The part of the GPU-hours that is rented.
         months_in_advance: Customers pay the rent of this many months at once, in advance; 0: each
             month's at its end.
         coverage_bps: Below this debt service coverage the trustee orders a cash sweep; 0: never.
@@ -130,6 +140,7 @@ class LifePlan:
     on_order_bps: int
     loans: tuple[LoanPlan, ...]
     rents: tuple[RentFrom, ...]
+    utilisation_bps: int = BPS
     months_in_advance: int = 0
     coverage_bps: int = 0
     resale_usd6: int = 0
@@ -172,6 +183,7 @@ class LifePlan:
             first = before.month + 1 if before else 1
             _within("rent.perGpuHour.fromMonth", rent.month, first, MAX_MONTHS)
             _within("rent.perGpuHour.price", rent.usd6, 0, 1_000 * USD, USD)
+        _within("rent.utilisationPercent", self.utilisation_bps, 0, BPS, 100)
         _within("rent.monthsInAdvance", self.months_in_advance, 0, 12)
         _within("rent.leastCoverage", self.coverage_bps, 0, 10 * BPS, BPS)
         income = sum(map(self.income_usd6, range(self.months + 1)))
@@ -221,6 +233,12 @@ class LifePlan:
         return self.gpus * self.gpu_price_usd6
 
     @property
+    def cost_terms(self) -> CostTerms:
+        costs = self.pue_bps, self.tariff_usd6, self.other_cost_usd6
+        reserve = self.reserve_bps, self.reserve_target_usd6
+        return CostTerms(Epoch(0), self.gpus, self.watts, *costs, *reserve)
+
+    @property
     def bid_usd6(self) -> int:
         """The buyer's bid for all GPUs. No bid is below a dollar."""
         return max(self.gpus * self.resale_usd6, USD)
@@ -252,13 +270,18 @@ class LifePlan:
             return 0
         return next((one.usd6 for one in reversed(self.rents) if one.month <= month), 0)
 
+    def busy_bps(self, month: int) -> int:
+        """The part of a month in which the GPUs work. Month 0 is their test, at full power."""
+        if month == 0:
+            return BPS
+        return self.utilisation_bps if self.rent_usd6(month) else 0
+
     def energy_wh(self, month: int) -> int:
-        """The energy that all GPUs use in one hour of a month. Month 0 is their test, at full
-        power."""
+        """The energy that all GPUs use in one hour of a month."""
         if self.is_down(month):
             return 0
-        is_busy = month == 0 or self.rent_usd6(month) > 0
-        return self.gpus * (self.watts if is_busy else self.idle_watts)
+        working = (self.watts - self.idle_watts) * self.busy_bps(month)
+        return self.gpus * (self.idle_watts * BPS + working) // BPS
 
     def income_usd6(self, payday: int) -> int:
         """The customers' payment on a payday. Payday n ends month n; payday 0 starts the first
@@ -269,15 +292,16 @@ class LifePlan:
             paid = range(0)
         else:
             paid = range(payday + 1, min(payday + self.months_in_advance, self.months) + 1)
-        return sum(map(self._month_usd6, paid))
+        return sum(map(self.earned_usd6, paid))
 
     def prepaid_usd6(self, payday: int) -> int:
         """The rent for later months that customers have paid up to and including a payday."""
         paid = sum(map(self.income_usd6, range(payday + 1)))
-        return paid - sum(map(self._month_usd6, range(1, payday + 1)))
+        return paid - sum(map(self.earned_usd6, range(1, payday + 1)))
 
-    def _month_usd6(self, month: int) -> int:
-        return self.gpus * MONTH_HOURS * self.rent_usd6(month)
+    def earned_usd6(self, month: int) -> int:
+        """The rent of a month, whenever it is paid."""
+        return self.gpus * MONTH_HOURS * self.rent_usd6(month) * self.utilisation_bps // BPS
 
 
 def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -> None:

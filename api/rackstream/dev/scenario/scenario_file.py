@@ -30,6 +30,7 @@ payments = 36                     # equal ones, a month apart
 
 [rent]
 perGpuHour = [{ fromMonth = 1, price = 2.20 }, { fromMonth = 13, price = 1.40 }]
+utilisationPercent = 100          # optional: the part of the GPU-hours that is rented
 monthsInAdvance = 0               # optional; 0: customers pay at the end of the month
 leastCoverage = 1.25              # optional: below it, all income repays the loans
 
@@ -68,7 +69,7 @@ _KEYS: Final = {
     ),
     "shares": ("count", "price", "onOrderPercent", "returnedPercent"),
     "loans": ("principal", "ratePercent", "payments"),
-    "rent": ("perGpuHour", "monthsInAdvance", "leastCoverage"),
+    "rent": ("perGpuHour", "utilisationPercent", "monthsInAdvance", "leastCoverage"),
     "outage": ("fromMonth", "voteMonth"),
     "refinancing": ("month", "ratePercent", "payments"),
     "rent.perGpuHour": ("fromMonth", "price"),
@@ -172,6 +173,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
         rents=tuple(
             RentFrom(one.number("fromMonth", 1), one.number("price", USD)) for one in prices
         ),
+        utilisation_bps=rent.number("utilisationPercent", 100, 100),
         months_in_advance=rent.number("monthsInAdvance", 1, 0),
         coverage_bps=rent.number("leastCoverage", BPS, 0),
         rivals_usd6=gpus.numbers("rivalBids", USD),

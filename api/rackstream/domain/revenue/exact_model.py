@@ -1,31 +1,28 @@
 """A cluster's money in exact integers, computed from the contracts' documentation and not from
 their code: who should have got what at any second.
 
-`life.py` compares it with the contracts every month. It also answers what no contract does yet:
-what a reserve for operating cost and debt service would change (`cushion_usd6`).
+An outlook runs it into the future, and `rackstream scenario` compares it with the contracts every
+month. It also answers what no contract does yet: what a reserve for operating cost and debt service
+would change (`cushion_usd6`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
-from rackstream.dev.scenario.plan import (
-    BPS,
-    DAY,
-    HOUR,
-    MONTH_SECONDS,
-    YEAR_SECONDS,
-    LifePlan,
-    LoanPlan,
-)
-from rackstream.domain.revenue.repayment_tables import level_payments
+from rackstream.domain.revenue.debt_replay import INTEREST_SCALE
+from rackstream.domain.revenue.debt_service import DebtService, coverage_down, interest_up
+from rackstream.domain.revenue.waterfall_replay import CostTerms
+from rackstream.types import BPS
+
+HOUR: Final = 3_600
+DAY: Final = 86_400
 
 COST_SCALE: Final = HOUR * 1_000 * BPS
 """Costs are counted in 1/COST_SCALE of 10⁻⁶ dollars, in which every formula is whole."""
 
-INTEREST_SCALE: Final = BPS * YEAR_SECONDS
 INDEX_BITS: Final = 72
 RATE_BITS: Final = 52
 STREAM_GRID: Final = 4 * HOUR
@@ -56,14 +53,19 @@ class DividedMoney:
 
 @dataclass
 class LoanModel:
-    """A loan that was lent whole at one second, `since`."""
+    """A loan whose interest runs from the second `until` on.
 
-    plan: LoanPlan
-    since: int
+    Attributes:
+        prepaid: Repaid outside the waterfall. A loan that began earlier starts with what it lent
+            less its debt.
+    """
+
+    service: DebtService
+    until: int
+    grace_seconds: int = GRACE_SECONDS
     principal: int = field(init=False)
     interest: int = 0
     """All of it, paid or not, in 1/INTEREST_SCALE, until `until`."""
-    until: int = field(init=False)
     assigned: int = 0
     booked: int = 0
     prepaid: int = 0
@@ -73,40 +75,26 @@ class LoanModel:
     lender: DividedMoney = field(init=False)
 
     def __post_init__(self) -> None:
-        self.principal = self.plan.principal_usd6
-        self.until = self.since
-        self.table = (BPS, *level_payments(self.plan.rate_bps, self.plan.payments))
-        self.lender = DividedMoney(self.principal)
+        self.principal = self.service.lent_usd6 - max(self.prepaid, 0)
+        self.lender = DividedMoney(self.service.lent_usd6)
 
     def interest_at(self, now: int) -> int:
         """Interest so far, rounded up."""
-        scaled = self.interest + self.principal * self.plan.rate_bps * (now - self.until)
+        scaled = self.interest + self.principal * self.service.rate_bps * (now - self.until)
         return _up(scaled, INTEREST_SCALE)
-
-    def allowed(self, now: int) -> int:
-        """Principal that the table lets stand."""
-        lent, elapsed = self.plan.principal_usd6, now - self.since
-        if elapsed <= 0:
-            return lent
-        month, into = divmod(elapsed, MONTH_SECONDS)
-        if month + 1 >= len(self.table):
-            return 0
-        before, after = self.table[month : month + 2]
-        points = before * (MONTH_SECONDS - into) + after * into
-        return lent * points // (BPS * MONTH_SECONDS)
 
     def due(self, now: int) -> int:
         """All that has fallen due from the waterfall until now."""
-        may_stand = 0 if self.is_swept or self.is_called else self.allowed(now)
-        return max(0, self.interest_at(now) + self.plan.principal_usd6 - may_stand - self.prepaid)
+        may_stand = 0 if self.is_swept or self.is_called else self.service.scheduled_down(now)
+        return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
 
     def owed(self, now: int) -> int:
         """Interest and principal that were not booked as paid."""
-        return self.interest_at(now) + self.plan.principal_usd6 - self.booked - self.prepaid
+        return self.interest_at(now) + self.service.lent_usd6 - self.booked - self.prepaid
 
     def is_in_default(self, now: int) -> bool:
-        allowed = self.allowed(now - GRACE_SECONDS)
-        interest = _up(allowed * self.plan.rate_bps * GRACE_SECONDS, INTEREST_SCALE)
+        allowed = self.service.scheduled_down(now - self.grace_seconds)
+        interest = interest_up(allowed, self.service.rate_bps, self.grace_seconds)
         return self.owed(now) - (self.assigned - self.booked) > allowed + interest
 
     def book(self, now: int) -> None:
@@ -124,7 +112,7 @@ class LoanModel:
 
     def _pay(self, amount: int, now: int) -> None:
         if amount:
-            self.interest += self.principal * self.plan.rate_bps * (now - self.until)
+            self.interest += self.principal * self.service.rate_bps * (now - self.until)
             self.until = now
             self.principal = min(self.principal, self.owed(now))
             self.lender.add(amount << INDEX_BITS)
@@ -134,7 +122,7 @@ class LoanModel:
 class LifeModel:
     """A live cluster. Its hours are reported at their end or later, before `distribute`."""
 
-    plan: LifePlan
+    terms: CostTerms
     starts_at: int
     """The first measured second."""
     holdings: Sequence[int]
@@ -166,17 +154,17 @@ class LifeModel:
 
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
         """The next hours, with the energy of each. GPUs that are down cost only their energy."""
-        self.available_gpu_seconds += (self.plan.gpus - down_gpus) * hours * HOUR
+        self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
         self.hours += hours
         self.energy_wh += hours * energy_wh
 
     def _cost(self, gpu_seconds: int, watt_seconds: int) -> int:
-        plan = self.plan
-        energy = watt_seconds * plan.pue_bps * plan.tariff_usd6
-        return energy + gpu_seconds * plan.other_cost_usd6 * (COST_SCALE // HOUR)
+        terms = self.terms
+        energy = watt_seconds * terms.pue_bps * terms.tariff_usd6_per_kwh
+        return energy + gpu_seconds * terms.contracted_rate_usd6_per_gpu_hour * (COST_SCALE // HOUR)
 
     def _reported_cost(self) -> int:
-        most = self.plan.gpus * self.plan.watts * self.hours
+        most = self.terms.gpu_count * self.terms.gpu_max_power_watts * self.hours
         return self._cost(self.available_gpu_seconds, min(self.energy_wh, most) * HOUR)
 
     @property
@@ -187,14 +175,14 @@ class LifeModel:
     def operator_due(self, now: int) -> int:
         """Cost of the reported hours, and the most that the time since can cost, rounded up."""
         seconds = self.hours * HOUR
-        most = self.plan.gpus * self.plan.watts
+        most = self.terms.gpu_count * self.terms.gpu_max_power_watts
         final = self._reported_cost()
         if self.last_hour is not None and self.hours >= self.last_hour:
             return final // COST_SCALE
         since = now - self.starts_at - seconds
         if self.last_hour is not None:
             since = min(since, self.last_hour * HOUR - seconds)
-        return _up(final + self._cost(self.plan.gpus * since, most * since), COST_SCALE)
+        return _up(final + self._cost(self.terms.gpu_count * since, most * since), COST_SCALE)
 
     def short_usd6(self, now: int) -> tuple[int, int]:
         """The unpaid amounts that are due to the operator and to the lenders."""
@@ -224,9 +212,9 @@ class LifeModel:
         held = self.cushion - self.cushion_returned
         self.cushion += min(self.undistributed, max(0, self.cushion_usd6 - held))
         if not has_ended:
-            scaled = self.undistributed * self.plan.reserve_bps + self.reserve_carry
+            scaled = self.undistributed * self.terms.reserve_share_bps + self.reserve_carry
             kept, self.reserve_carry = divmod(scaled, BPS)
-            self.reserve += min(kept, max(0, self.plan.reserve_target_usd6 - self.reserve))
+            self.reserve += min(kept, max(0, self.terms.reserve_target_usd6 - self.reserve))
         passed = self.undistributed
         self.holders += passed
         if passed:
@@ -242,7 +230,7 @@ class LifeModel:
         """The second loan lends what the first is owed, and repays it; the amount."""
         old, spare = self.loans[:2]
         amount = old.repay(old.owed(now), now)
-        lent = replace(spare.plan, principal_usd6=amount)
+        lent = replace(spare.service, lent_usd6=amount, starts_at=now)
         self.loans[1] = LoanModel(lent, now, is_swept=spare.is_swept)
         return amount
 
@@ -279,3 +267,71 @@ class LifeModel:
             loan.is_called = True
         self.proceeds.add(left << INDEX_BITS)
         return lenders, operator, left
+
+
+class Month(NamedTuple):
+    """What the GPUs do until a payday. `energy_wh` is that of each hour. With rent in advance,
+    customers pay another amount than the month has earned."""
+
+    hours: int
+    energy_wh: int
+    earned_usd6: int
+    paid_usd6: int
+
+
+class Payday(NamedTuple):
+    """The division of a month's income.
+
+    Attributes:
+        coverage_bps: The month's DSCR; None without a payment due.
+        is_default: Whether a loan is in default, on the payday or the day before.
+    """
+
+    income_usd6: int
+    operator_usd6: int
+    lenders_usd6: int
+    reserve_usd6: int
+    holders_usd6: int
+    coverage_bps: int | None
+    is_default: bool
+
+
+def paydays(
+    model: LifeModel, months: Iterable[Month], sweep_below_bps: int = 0
+) -> Iterator[Payday]:
+    """Run the model from its last reported hour on, with a distribution after each month.
+
+    With `sweep_below_bps`, the loans sweep cash after each month with a lower coverage.
+    """
+    for month in months:
+        since = model.starts_at + model.hours * HOUR
+        now, costs = since + month.hours * HOUR, model.operator_due(since)
+        before = model.operator, model.lenders, model.reserve, model.holders
+        owing = [loan for loan in model.loans if loan.owed(since)]
+        due = sum(
+            loan.interest_at(now)
+            - loan.interest_at(since)
+            + loan.service.scheduled_down(since)
+            - loan.service.scheduled_down(now)
+            for loan in owing
+        )
+        was_default = any(loan.is_in_default(max(now - DAY, since)) for loan in owing)
+        model.report(month.hours, month.energy_wh)
+        model.receive(month.paid_usd6)
+        if model.cushion:
+            model.give_back(now)
+        model.distribute(now)
+        coverage = coverage_down(month.earned_usd6 - (model.operator_due(now) - costs), due)
+        for loan in model.loans:
+            loan.book(now)
+            if sweep_below_bps and coverage is not None:
+                loan.is_swept = coverage < sweep_below_bps
+        yield Payday(
+            month.paid_usd6,
+            model.operator - before[0],
+            model.lenders - before[1],
+            model.reserve - before[2],
+            model.holders - before[3],
+            coverage,
+            was_default or any(loan.is_in_default(now) for loan in owing),
+        )
