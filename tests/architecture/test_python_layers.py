@@ -26,7 +26,7 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
-    "votes", "auctions", "trades", "leases", "share_loans", "portfolios", "power",
+    "votes", "auctions", "notices", "trades", "leases", "share_loans", "portfolios", "power",
 )  # fmt: skip
 """A feature imports only those before it."""
 

@@ -46,6 +46,12 @@ REFUSED: Final = "status of 409 (Conflict)"
 ORIGIN: Final = "http://pages.localhost"
 SCREENSHOTS: Final = Path(__file__).resolve().parents[2] / "out" / "web"
 HOSTILE_NAME: Final = "<img src=//x.test onerror=a()>"
+AGREES: Final = """new MutationObserver(() => {
+  const more = document.querySelector('[data-state="confirming"] > .more');
+  more?.querySelector('input:not(:checked)')?.click();
+  more?.querySelector('.button').click();
+}).observe(document, { subtree: true, attributeFilter: ['data-state'] });"""
+
 DESKTOP: Final = {"width": 1280, "height": 900}
 PHONE: Final = {"width": 390, "height": 844}
 
@@ -154,8 +160,9 @@ async def open_page(
     browser: Browser, server: httpx.AsyncClient, wallet: BrowserWallet, visits: Visits
 ) -> AsyncIterator[OpenPage]:
     """Opens a path, with options of Playwright's contexts. `wallets` are the names of the wallets
-    in the browser. If it `has_own_clock`, only the test advances the page's time. A test fails if a
-    page asks another host or logs an error.
+    in the browser. If it `has_own_clock`, only the test advances the page's time. Unless the
+    test `reviews` them itself, the visitor agrees to all terms. A test fails if a page asks another
+    host or logs an error.
     """
     contexts = []
 
@@ -189,6 +196,7 @@ async def open_page(
         *,
         wallets: tuple[str, ...] = ("Test wallet",),
         has_own_clock: bool = False,
+        reviews: bool = False,
         **options: Any,
     ) -> Page:
         context = await browser.new_context(base_url=ORIGIN, **({"viewport": DESKTOP} | options))
@@ -198,6 +206,8 @@ async def open_page(
         names = ", ".join(f"'{name}'" for name in wallets)
         await context.add_init_script(f"window.walletNames = [{names}];")
         await context.add_init_script(path=Path(__file__).with_name("wallet.js"))
+        if not reviews:
+            await context.add_init_script(AGREES)
         page = await context.new_page()
         page.on("console", note)
         page.on("pageerror", lambda error: visits.complaints.append(str(error)))

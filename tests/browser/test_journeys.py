@@ -183,9 +183,8 @@ async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
 async def test_buy__not_admitted__links_to_the_kyc_provider(open_page, place):
     place.post(place.ada)
     page = await open_page("/cluster/1/market")
-    await page.get_by_label("$30.40").check()
-    await page.fill("#buy-shares", "100")
-    await page.press("#buy-shares", "Enter")
+    await page.fill("#buy-amount", "3040")
+    await page.press("#buy-amount", "Enter")
 
     link = page.locator("#buy").get_by_role("link", name="Get admitted")
     await expect(link).to_have_attribute("href", KYC_URL)

@@ -82,13 +82,14 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
     due = borrowing.facility.claimableUsd6(lender)
     wallet.accounts = [lender.address]
     page = await open_page(f"/portfolio/{lender.address}")
-    place = page.locator("#lent1")
-    await place.get_by_role("button", name=f"Claim {dollars(due)}").click()
+    place = page.locator(".hero")
+    await expect(place).to_contain_text(f"This includes {dollars(due)} from cluster 1")
+    await place.get_by_role("button", name="Claim").click()
 
     await expect(place.locator(".note")).to_contain_text(f"{dollars(due)} was paid to")
     assert coin.balanceOf(lender) == due > 0
     # The figures beside it are renewed.
-    await expect(place).to_contain_text(f"You have claimed {dollars(due)}.")
+    await expect(page.locator("#lent1")).to_contain_text(f"You have claimed {dollars(due)}.")
 
 
 async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(

@@ -13,7 +13,6 @@ from tests.support.marketplace import Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario
 from tests.support.share_loans import (
     OFFER,
-    admit_wallet,
     lend_to_ada,
     loans_of,
     of_ada,
@@ -52,8 +51,8 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
     wallet.accounts = [ada.address]
     await page.get_by_label("11.00%").check()
     await _submit(page, "borrow", "Ask your KYC provider", dollars="7500")
-    await asyncio.to_thread(admit_wallet, place)
-    await _submit(page, "borrow", "The borrower received $7,500.00, and 600 shares")
+    await page.get_by_role("button", name="Admit my loan wallet").click()
+    await expect(page.locator("#borrow .note")).to_contain_text("$7,500.00 were paid out")
 
     await follow(page.locator("#loans th a").first)
     wallet.accounts = [mira.address]
@@ -78,7 +77,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
     await _submit(page, "buy", "bought 50 shares at $90.00 each")
 
     await page.goto(f"/portfolio/{ada.address}")
-    await expect(page.locator(".notice")).to_contain_text("are being auctioned")
+    await expect(page.locator(".notice.alert")).to_contain_text("are being auctioned")
     await follow(page.get_by_role("link", name="Repay the loan"))
     wallet.accounts = [ada.address]
     await _submit(page, "repay", "are left", dollars="500")

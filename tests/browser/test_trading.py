@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.async_api import expect
 
 from tests.browser.conftest import Market, keep_picture
-from tests.browser.test_pages import LOOKS, faults
+from tests.browser.test_pages import LOOKS, check_looks, faults
 from tests.support.marketplace import Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario, current_epoch
 
@@ -34,20 +36,19 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, place,
     assert [one["to"] for one in wallet.sent()] == [place.share.address, place.market.address]
 
     wallet.accounts = [place.ben.address]
-    await page.get_by_label("$30.40").check()
-    await page.fill("#buy-shares", "80")
-    await page.click("#buy button")
+    await page.fill("#buy-amount", "80 shares")
+    await page.click("#buy form button")
     await expect(page.locator("#buy .note")).to_have_text(
         "The buyer would hold 80 shares, less than the least holding of 100. 100 shares would pass."
     )
     assert len(wallet.sent()) == 2
-    await page.fill("#buy-shares", "250")
-    await page.click("#buy button")
+    await page.fill("#buy-amount", "7,600")
+    await expect(page.locator("#buy output")).to_contain_text("buy 250 shares for $7,600.00")
+    await page.click("#buy form button")
     await expect(page.locator("#buy .note")).to_have_text("You bought 250 shares for $7,600.00.")
     await expect(page.locator("#trades")).to_contain_text("$7,600.00")
 
-    await page.get_by_label("$29.00").check()
-    await page.fill("#sell-shares", "50")
+    await page.fill("#sell-amount", "50")
     await page.click("#sell button")
     # The result stays when the last offer is gone.
     await expect(page.locator("#sell")).to_contain_text("Nobody offers to buy")
@@ -63,6 +64,58 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, place,
     await page.click("#offers button")
     await expect(page.locator("#offers .note")).to_contain_text("is cancelled")
     await expect(page.locator("#offers")).to_contain_text("There are none.")
+
+
+async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_acknowledged(
+    open_page, place, wallet
+):
+    place.post(place.cy, is_sale=False, price_usd6=29 * USD)
+    page = await open_page("/cluster/1/market", reviews=True)
+    await page.select_option("#post [name=side]", "sell")
+    await page.fill("#post [name=shares]", "400")
+    await page.fill("#post [name=price]", "3.04")
+    await page.click("#post form button")
+    await expect(page.locator("#post .warning").first).to_contain_text("89% below the best bid")
+    await check_looks(page, "review")
+
+    await page.get_by_role("button", name="Confirm").click()
+    await page.fill("#post [name=price]", "3.05")
+    await expect(page.locator("#post .note")).to_contain_text("You changed the form")
+    assert not wallet.sent()
+
+    await page.click("#post form button")
+    await page.get_by_label("I have read the warnings").check()
+    await page.get_by_role("button", name="Confirm").click()
+    await expect(page.locator("#post .note")).to_contain_text("is posted")
+
+
+async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(open_page, place, wallet):
+    place.post(place.ada)
+    place.approve_all(place.ben)
+    wallet.accounts = [place.ben.address]
+    wallet.silent.add("eth_sendTransaction")
+    page = await open_page("/cluster/1/market")
+    await page.fill("#buy-amount", "3040")
+    await page.click("#buy form button")
+    await expect(page.locator("#buy .note")).to_contain_text("Check this in your wallet")
+
+    await page.reload()
+
+    await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
+    await expect(page.locator("#buy form button")).to_have_attribute("aria-disabled", "true")
+    (sent,) = wallet.sent()
+    place.ben.transfer(sent["to"], 0, data=sent["data"])
+    await expect(page.locator("#buy .note")).to_have_text("You bought 100 shares for $3,040.00.")
+
+
+async def test_terms__first_on_a_page__are_explained_also_after_a_renewal(open_page, place):
+    page = await open_page("/cluster/1")
+    term = page.locator("dfn", has_text="Power usage effectiveness")
+    await expect(term).to_have_attribute("data-meaning", re.compile("cooling"))
+
+    await page.evaluate("renewFigures()")
+
+    await expect(term).to_have_count(1)
 
 
 async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(open_page, place):

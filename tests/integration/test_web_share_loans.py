@@ -218,8 +218,9 @@ async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(serv
 
     loans.callLoan(1, ada, sender=place.mira)
 
-    for path in (f"/portfolio/{ada}", f"/portfolio/{ada}/share-loans"):
-        assert "Your loan in cluster 1 is called" in (await server.get(path)).text
+    assert "Your loan is called" in (await server.get(f"/portfolio/{ada}")).text
+    loans_page = await server.get(f"/portfolio/{ada}/share-loans")
+    assert "Your loan in cluster 1 is called" in loans_page.text
     for path in (f"/portfolio/{place.cy}", f"/portfolio/{place.mira}/share-loans"):
         assert "Your loan" not in (await server.get(path)).text
 
@@ -273,7 +274,13 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, place):
         (ben, "post-offer", OFFER | {"clusters": "2"}, 404, "Cluster 2 is not known"),
         (ben, "post-offer", {}, 409, "The amount is"),
         (ben, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
-        (place.cy, "borrow", {"offer": offer_id, "dollars": "900"}, 409, "is not attested"),
+        (
+            place.cy,
+            "borrow",
+            {"offer": offer_id, "dollars": "900"},
+            409,
+            "is not admitted as yours",
+        ),
         (ben, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
         (ada, "repay", {"dollars": "1,5"}, 409, "the comma is ambiguous"),
         (mira, "repay", {}, 409, "You are the lender"),

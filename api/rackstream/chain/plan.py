@@ -61,6 +61,9 @@ class Plan:
     is_independent: bool = False
     """A step that fails does not stop the others."""
 
+    invests_in: Sequence[int] = ()
+    """The clusters that the steps put money into. Their notices are shown with the terms."""
+
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:
         """A plan of the steps that are not None."""

@@ -17,6 +17,7 @@ from rackstream.deployment.network import (
     node_url,
     signer_of,
 )
+from rackstream.features.notices.reader import read_terms
 from rackstream.kit.cli.accounts import UnknownAccount, passphrase_variable
 from rackstream.kit.cli.connection import Connection
 
@@ -52,4 +53,5 @@ def ape_connection(deployments: Path | str | None, account: str | AccountAPI | N
         Connection.options_for(url, None if deployments is None else str(deployments)),
         find_signer,
         current,
+        read_terms,
     )

@@ -2,8 +2,88 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any
+
 import rackstream.cli.cluster_revenue
 import rackstream.features.income.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
+from rackstream.kit.cli.options import cluster_argument
 
-__all__ = ["cluster"]
+if TYPE_CHECKING:
+    from rackstream.features.clusters.reader.blocks import BlockReader
+    from rackstream.features.notices.notice import Notice
+    from rackstream.features.trades.yields import PricedCluster
+    from rackstream.kit.cli.run import Run
+
+__all__ = ["cluster", "list_clusters", "view_cluster"]
+
+
+@cluster.reads("list")
+async def list_clusters(run: Run) -> None:
+    """List all clusters: hardware, status and notices, price and yield, uptime."""
+    from rackstream.features.clusters.schemas import clusters_answer
+    from rackstream.features.income import reader, tables
+    from rackstream.features.notices.notice import marks
+    from rackstream.features.trades.tables import price_cells
+    from rackstream.kit.cli.json_output import plain
+
+    at = await reader.newest_block(run.platform)
+    found = await _for_investors(run, at, *range(1, at.cluster_count + 1))
+    readings = [priced.cluster.reading for priced, _ in found]
+    document = plain(clusters_answer(at.block, at.cluster_count, 0, readings))
+    for listed, (priced, notices) in zip(document["clusters"], found, strict=True):
+        listed |= _fields(priced, notices)
+    rows = [(priced.cluster, marks(notices), price_cells(priced)) for priced, notices in found]
+    run.show(
+        document,
+        tables.clusters_table(rows, await run.platform.now())
+        if rows
+        else "No cluster is registered yet. `rackstream cluster register` registers one.",
+    )
+
+
+@cluster.reads("view")
+@cluster_argument
+async def view_cluster(run: Run, cluster_id: int) -> None:
+    """Show a cluster's notices, specification, price and yield, and where its income went."""
+    from rackstream.features.clusters.schemas import cluster_answer
+    from rackstream.features.income import reader, schemas, tables
+    from rackstream.features.trades.tables import price_cells
+    from rackstream.kit.cli.json_output import plain
+
+    at = await reader.newest_block(run.platform)
+    reading, tranches = await at.waterfall(cluster_id)
+    ((priced, notices),) = await _for_investors(run, at, cluster_id)
+    waterfall = schemas.waterfall_answer(at.block, reading, tranches)
+    run.show(
+        plain(cluster_answer(at.block, reading))
+        | {"waterfall": waterfall, **_fields(priced, notices)},
+        *map(str, notices),
+        tables.facts_table(priced.cluster, price_cells(priced), await run.platform.now()),
+        tables.waterfall_table(reading.income),
+    )
+
+
+async def _for_investors(
+    run: Run, at: BlockReader, *cluster_ids: int
+) -> list[tuple[PricedCluster, list[Notice]]]:
+    """The prices and notices of these clusters, by id."""
+    from rackstream.features.notices.reader import NoticeReader
+    from rackstream.features.trades.reader import TradeCache
+    from rackstream.features.trades.yields import read_prices
+
+    clusters = list((await at.by_id(cluster_ids)).values())
+    prices = await read_prices(TradeCache(run.platform), None, at, clusters)
+    notices = await NoticeReader(run.platform).of_clusters(at, cluster_ids)
+    return [(priced, notices[priced.cluster.reading.id]) for priced in prices]
+
+
+def _fields(priced: PricedCluster, notices: list[Notice]) -> dict[str, Any]:
+    from rackstream.features.notices.schemas import listed_notices
+
+    return {
+        "askUsd6": priced.quotes.ask_usd6,
+        "bidUsd6": priced.quotes.bid_usd6,
+        "yieldBps": priced.share_yield and priced.share_yield.bps,
+        "notices": listed_notices(notices),
+    }

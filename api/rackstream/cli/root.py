@@ -7,13 +7,16 @@ from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
 from importlib import import_module
 from importlib.util import find_spec
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 from click.shell_completion import CompletionItem
 
 from rackstream.cli.spellings import OLD_SPELLINGS
 from rackstream.kit.cli.nouns import SETTINGS, Group
+
+if TYPE_CHECKING:
+    from rackstream.chain.platform import Platform
 
 
 class _Entry(NamedTuple):
@@ -39,7 +42,7 @@ COMMANDS: Final = {
     "cluster": _Entry("cli.cluster:cluster"),
     **_nouns("portfolios", "portfolio"),
     **_nouns("shares", "share", "investor", "pledge", "legal-order"),
-    **_nouns("income", "income"),
+    "income": _Entry("cli.income:income"),
     **_nouns("reporters", "reporter", "dispute"),
     **_nouns("payments", "payment", "model"),
     **_nouns("offerings", "offering"),
@@ -123,7 +126,14 @@ class _Program(click.Command):
         return args
 
     def invoke(self, ctx: click.Context) -> None:
-        sys.argv = [ctx.command_path, *ctx.args]
+        arguments = ctx.args
+        if self.name in ("statement", "audit"):
+            from rackstream.cli.profile_services import apply_profile
+            from rackstream.kit.cli.failures import reported
+
+            with reported():
+                arguments = apply_profile(self.name, arguments)
+        sys.argv = [ctx.command_path, *arguments]
         sys.exit(self._run())
 
 
@@ -183,11 +193,19 @@ def _print_version(ctx: click.Context, _: click.Parameter, is_given: bool) -> No
 @click.option(
     "-V", "--version", is_flag=True, is_eager=True, expose_value=False, callback=_print_version
 )
-def rackstream() -> None:
+@click.pass_context
+def rackstream(ctx: click.Context) -> None:
     """Shares of GPU clusters, paid by the second. Each command has --help."""
     from rackstream.proxies import exempt_loopback
 
     exempt_loopback()
+    ctx.obj = _read_notices
+
+
+async def _read_notices(platform: Platform, cluster_ids: Sequence[int]) -> list[str]:
+    from rackstream.features.notices.reader import read_terms
+
+    return await read_terms(platform, cluster_ids)
 
 
 def _refuse(message: str) -> int:

@@ -54,10 +54,13 @@ class Cache(Generic[_Read]):
 
 
 class KeyedCache(Generic[_Key, _Read]):
-    """The result of `read` for each key, for all who ask; at most `size` of them are kept."""
+    """A `Cache` of `read` for each key; at most `size` of them are kept."""
 
-    def __init__(self, read: Callable[[_Key], Awaitable[_Read]], size: int) -> None:
+    def __init__(
+        self, read: Callable[[_Key], Awaitable[_Read]], size: int, seconds: float = math.inf
+    ) -> None:
         self._read = read
+        self._seconds = seconds
         self._size = size
         self._results: dict[_Key, Cache[_Read]] = {}
 
@@ -66,7 +69,7 @@ class KeyedCache(Generic[_Key, _Read]):
         if result is None:
             if len(self._results) >= self._size:
                 self._results.pop(next(iter(self._results)))
-            result = self._results[key] = Cache(lambda: self._read(key), math.inf)
+            result = self._results[key] = Cache(lambda: self._read(key), self._seconds)
         return await result.get()
 
 

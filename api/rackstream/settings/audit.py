@@ -11,6 +11,8 @@ from rackstream.settings.common import ChainSettings, SwitchOvers, variables
 class AuditSettings(ChainSettings, ArchiveSettings):
     """Recomputes reports, distributions, holders' income and receipts, and compares them with the
     chain.
+
+    Unless variables name a chain, it uses the profile in use, or --profile NAME.
     """
 
     model_config = variables("RACKSTREAM_AUDIT_")

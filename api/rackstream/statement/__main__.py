@@ -84,7 +84,7 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
         f"written to {' and '.join(map(str, files))}"
     )
     if rates := statement.rates:
-        earned, paid, _ = map(rates.format, map(rates.total_down, statement.amounts.values()))
+        earned, paid, *_ = map(rates.format, map(rates.total_down, statement.amounts.values()))
         print(f"In {rates.currency}: {earned} earned, {paid} paid out. {statement.rate_note}")
 
 

@@ -18,9 +18,10 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Malformed
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.rates import MISSING
 from rackstream.formatting import is_formula
-from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Payout
+from rackstream.statement.income_statement import IncomeStatement, PaymentKind, Payout, Trade
 
 if TYPE_CHECKING:
     from openpyxl.worksheet.worksheet import Worksheet
@@ -28,6 +29,12 @@ if TYPE_CHECKING:
 EARNED: Final = ("day", "cluster", "share", "source", "usd", "units")
 KINDS: Final = ("xlsx", "csv", "json")
 PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to", "transaction")
+TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
+"""Shares and dollars are negative if the holder gave them."""
+
+_OPTIONAL: Final = ("interest paid", "trades")
+"""The tables that get a file or a sheet only if they have rows."""
+
 CONVERTED: Final = ("currency", "amount", "rate_day")
 """Further columns of each table, if the statement has a second currency."""
 
@@ -37,6 +44,8 @@ _TITLES: Final = {
     "rate_day": "Rate of",
     "day": "Day",
     "paid_at": "Paid at",
+    "traded_at": "Traded at",
+    "shares": "Shares",
     "cluster": "Cluster",
     "share": "Share",
     "source": "Source",
@@ -49,6 +58,8 @@ _TITLES: Final = {
 _WIDTHS: Final = {
     "amount": 24,
     "paid_at": 20,
+    "traded_at": 20,
+    "shares": 20,
     "kind": 17,
     "paid_to": 52,
     "transaction": 76,
@@ -93,12 +104,28 @@ def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
     ]
 
 
+def trade_rows(trades: Iterable[Trade]) -> list[_Row]:
+    """The rows under TRADES."""
+    return [
+        (
+            one.at,
+            one.entry.cluster_id,
+            one.entry.kind.value,
+            _money(0 if one.entry.kind is EntryKind.LOAN else one.entry.units)[0],
+            *_money(one.entry.usd6),
+            to_hex(one.entry.tx_hash),
+        )
+        for one in trades
+    ]
+
+
 def _tables(statement: IncomeStatement) -> dict[str, tuple[Sequence[str], list[_Row]]]:
     """The columns and rows of each table, by the titles of `IncomeStatement.amounts`."""
     tables: dict[str, tuple[Sequence[str], list[_Row]]] = {
         "earned": (EARNED, earned_rows(statement)),
         "paid out": (PAID, paid_rows(statement.paid)),
         "interest paid": (PAID, paid_rows(statement.interest_paid)),
+        "trades": (TRADES, trade_rows(statement.trades)),
     }
     if rates := statement.rates:
         for title, amounts in statement.amounts.items():
@@ -146,6 +173,7 @@ def to_json(statement: IncomeStatement) -> dict[str, Any]:
         "paid": table("paid out"),
         "loanWallets": list(statement.loan_wallets),
         "interestPaid": table("interest paid"),
+        "trades": table("trades"),
     }
 
 
@@ -189,14 +217,12 @@ def write_json(statement: IncomeStatement, file: IO[str]) -> None:
 
 
 def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
-    """Write the tables beside `path`: NAME-earned.csv, NAME-paid.csv and, if there is any,
-    NAME-interest-paid.csv. Returns the files.
+    """Write the tables beside `path`: NAME-earned.csv, NAME-paid.csv and, if they have rows,
+    NAME-interest-paid.csv and NAME-trades.csv. Returns the files.
     """
     written = []
-    for kind, table in zip(
-        ("earned", "paid", "interest-paid"), _tables(statement).values(), strict=True
-    ):
-        columns, rows = table
+    for title, (columns, rows) in _tables(statement).items():
+        kind = title.removesuffix(" out").replace(" ", "-")
         if statement.rates:
             columns, rows = (
                 (*columns, "rate_source"),
@@ -204,7 +230,7 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
             )
         target = path.with_name(f"{path.stem}-{kind}.csv")
         # The file of an earlier statement must not keep its rows.
-        if kind == "interest-paid" and not rows and not target.exists():
+        if title in _OPTIONAL and not rows and not target.exists():
             continue
         with target.open("w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file, lineterminator="\n")
@@ -223,7 +249,7 @@ def _csv_cell(value: object) -> str:
 
 
 def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
-    """Write a workbook with the sheets Summary, Earned, Paid out and, if any, Interest paid."""
+    """Write a workbook with the sheets Summary, Earned, Paid out, and those of _OPTIONAL."""
     # Imported here because other formats do not need it.
     from openpyxl import Workbook
 
@@ -235,7 +261,7 @@ def write_workbook(statement: IncomeStatement, file: Path | IO[bytes]) -> None:
     summary.column_dimensions["A"].width = 34
     summary.column_dimensions["B"].width = 52
     for title, (columns, rows) in _tables(statement).items():
-        if title == "interest paid" and not rows:
+        if title in _OPTIONAL and not rows:
             continue
         sheet = workbook.create_sheet(title.capitalize())
         _fill(sheet, columns, rows)
@@ -282,6 +308,9 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
     if statement.interest_paid:
         yield ()
         yield "Interest paid in the year (US dollars)", _money(statement.interest_paid_usd6)[0]
+    if statement.trades:
+        yield ()
+        yield ("Trades has purchases, sales and refunds, for gains. Its sales are also paid out.",)
     if rates := statement.rates:
         yield ()
         for title, amounts in statement.amounts.items():

@@ -17,6 +17,7 @@ from enum import StrEnum
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from rackstream.errors import ChainError, Malformed, OutOfRange
+from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
 from rackstream.types import Address, ClusterId, Digest
@@ -94,6 +95,14 @@ class Payout:
 
 
 @dataclass(frozen=True, slots=True)
+class Trade:
+    """A purchase, sale, subscription, withdrawal, refund or loan to a cluster."""
+
+    at: datetime
+    entry: LedgerEntry
+
+
+@dataclass(frozen=True, slots=True)
 class IncomeStatement:
     """The statement of `holder` for the part of `year` until block `block`.
 
@@ -105,6 +114,7 @@ class IncomeStatement:
         loan_wallets: The loan wallets that ever held its shares.
         interest_paid: The interest on its loans against shares, in the same order.
         rates: Those of a second currency, in which each amount is shown too.
+        trades: For computing a gain, in their order. Sales are also in `paid`.
     """
 
     holder: Address
@@ -119,6 +129,7 @@ class IncomeStatement:
     loan_wallets: Sequence[Address] = ()
     interest_paid: Sequence[Payout] = ()
     rates: DailyRates | None = None
+    trades: Sequence[Trade] = ()
 
     @property
     def amounts(self) -> dict[str, list[tuple[date, int]]]:
@@ -127,6 +138,7 @@ class IncomeStatement:
             "earned": [(row.day, row.amount_usd6) for row in self.earned],
             "paid out": [(row.at.date(), row.amount_usd6) for row in self.paid],
             "interest paid": [(row.at.date(), row.amount_usd6) for row in self.interest_paid],
+            "trades": [(row.at.date(), row.entry.usd6) for row in self.trades],
         }
 
     @property

@@ -6,7 +6,7 @@
    the holder's loan wallets are its own.
 3. Compare the result with what the share contract itself reports. A node that lacks old events is
    found that way.
-4. List the payments, with those of loans (`loans.py`, `share_loans.py`).
+4. List the payments, with those of loans (`loans.py`, `share_loans.py`), and the trades.
 
 All contract state is read as of one block, so no archive node is needed.
 """
@@ -28,6 +28,7 @@ from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
 from rackstream.features.offerings.contract import Offering
+from rackstream.features.portfolios.account import AccountReader
 from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
 from rackstream.features.trades.contract import ShareMarket
 from rackstream.statement.income_statement import (
@@ -38,6 +39,7 @@ from rackstream.statement.income_statement import (
     Payout,
     Share,
     Source,
+    Trade,
     Year,
     days_of,
 )
@@ -124,7 +126,9 @@ class StatementReader(EventReader):
         if pledged is not None:
             received = [await pledged.of_lender(wallet) for wallet in sorted(wallets)]
             loans += (payouts for payouts in received if payouts is not None)
-        if not shares and not loans:
+        accounts = AccountReader(self._platform)
+        entries = [one for wallet in sorted(wallets) for one in await accounts.entries(to, wallet)]
+        if not shares and not loans and not entries:
             raise NotFound(f"{holder} never had shares or income here", value=holder)
         paid += (one for payouts in loans for one in payouts)
         return IncomeStatement(
@@ -139,6 +143,11 @@ class StatementReader(EventReader):
             paid=sorted(paid, key=lambda one: one.at),
             loan_wallets=loan_wallets,
             interest_paid=sorted(interest, key=lambda one: one.at),
+            trades=[
+                Trade(year.time(entry.time), entry)
+                for entry in sorted(entries, key=lambda entry: entry.time)
+                if year.contains(entry.time)
+            ],
         )
 
     async def _shares_of(self, holder: Address, to: Block) -> list[Share]:

@@ -26,32 +26,27 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
 from rackstream.errors import RackstreamError
-from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.auctions.routes import routes as auctions_routes
 from rackstream.features.clusters.documents import DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.routes import routes as clusters_routes
 from rackstream.features.income.routes import routes as income_routes
-from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.routes import routes as leases_routes
-from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.routes import routes as loans_routes
+from rackstream.features.notices.routes import routes as notices_routes
 from rackstream.features.offerings.contract import Offering
-from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.offerings.routes import routes as offerings_routes
 from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.features.payments.paid_request import ReceiptReader
 from rackstream.features.payments.routes import BalanceTurns
 from rackstream.features.payments.routes import routes as payments_routes
+from rackstream.features.portfolios.notices import NoticePolls
 from rackstream.features.portfolios.rate_file import RateFiles
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.routes import routes as portfolios_routes
-from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.share_loans.routes import routes as share_loans_routes
 from rackstream.features.shares.routes import routes as shares_routes
-from rackstream.features.trades.reader import TradeCache
 from rackstream.features.trades.routes import routes as trades_routes
-from rackstream.features.votes.reader import VoteReader
 from rackstream.features.votes.routes import routes as votes_routes
 from rackstream.index.chain_index import ChainIndex
 from rackstream.kit.web.event_streams import EventStreams
@@ -63,7 +58,6 @@ from rackstream.web import cluster_pages, front_page, market_pages, outcomes, pa
 from rackstream.web.api import ApiPaths, create_api
 from rackstream.web.errors import crashed_page, failed_page, refused_page
 from rackstream.web.gpu_map import GpuMapReader
-from rackstream.web.investments import InvestmentCache
 from rackstream.web.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader
 from rackstream.web.overviews import Overviews
@@ -83,6 +77,7 @@ ROUTES: Final = (
     loans_routes,
     votes_routes,
     auctions_routes,
+    notices_routes,
     trades_routes,
     leases_routes,
     share_loans_routes,
@@ -138,7 +133,8 @@ def create_app(
     held = None if index is None else index.held_clusters
     reader = ChainReader(platform, depth=depth, cache_seconds=cache_seconds, held=held)
     stopping = stopping or asyncio.Event()
-    offerings, trades = OfferingCache(platform), TradeCache(platform)
+    portfolios = PortfolioReader(platform)
+    accounts, notices = portfolios.accounts, portfolios.accounts.notices
     gateway = None if gateway_url is None else GatewayReader(gateway_url)
     site = Site(
         platform,
@@ -154,16 +150,10 @@ def create_app(
             *(() if gateway is None else (gateway,)),
             DocumentFolder(documents_dir),
             Overviews(cache_seconds),
-            offerings,
-            LoanCache(platform),
-            VoteReader(platform),
-            AuctionReader(platform),
-            InvestmentCache(platform, offerings),
-            trades,
-            PortfolioReader(platform, trades.reader),
+            *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
+            *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
+            NoticePolls(reader, accounts, portfolios.notices),
             RateFiles(rate_files),
-            LeaseCache(platform),
-            ShareLoanCache(platform, trades.reader),
             *(() if index is None else (index, index.queries)),
             *(
                 [NodeStateReader(reporter_urls), GpuMapReader(reporter_urls)]
@@ -171,6 +161,7 @@ def create_app(
                 else ()
             ),
         ],
+        notices=notices,
         templates=[routes.folder / "templates" for routes in ROUTES],
         filters={name: function for routes in ROUTES for name, function in routes.filters.items()},
         constants={

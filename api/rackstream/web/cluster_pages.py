@@ -11,12 +11,12 @@ from urllib.parse import quote
 from fastapi import Request, Response
 from starlette.exceptions import HTTPException
 
-from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.clusters.documents import Document, DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader, ClusterReading
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
-from rackstream.features.trades.yields import priced_cluster
+from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, site_of
@@ -34,9 +34,10 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
-    priced, offering, history = await asyncio.gather(
+    priced, offering, notices, history = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
+        site.get(NoticeReader).of_cluster(reading, number),
         cluster_history(queries, number, zoom),
     )
     found, reporters = priced.cluster.reading, site.find(GpuMapReader)
@@ -48,7 +49,7 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         priced=priced,
         offering=offering,
         offered=offering and OfferingPage(offering, priced.cluster, reading.block.time),
-        sale_risk=await site.get(AuctionReader).risk(offering, reading.block),
+        notices=notices,
         prospectus=prospectus,
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),

@@ -12,10 +12,11 @@ from starlette.exceptions import HTTPException
 
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
 from rackstream.features.offerings.terms import TermSheet
-from rackstream.features.trades.yields import priced_clusters
+from rackstream.features.trades.routes import priced_clusters
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, site_of
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
@@ -38,9 +39,12 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     clusters = await reading.clusters(after, CLUSTERS_A_PAGE)
     last = after + len(clusters)
+    offerings = [] if after else await _open_offerings(site.get(OfferingCache), reading)
+    shown = [*range(after + 1, last + 1), *(page.reading.cluster_id for page, _ in offerings)]
     return {
         "clusters": await priced_clusters(site, reading, clusters),
-        "offerings": [] if after else await _open_offerings(site.get(OfferingCache), reading),
+        "offerings": offerings,
+        "notices": await site.get(NoticeReader).of_clusters(reading, shown),
         "before": max(after - CLUSTERS_A_PAGE, 0) if after else None,
         "after": last if last < reading.cluster_count else None,
     }

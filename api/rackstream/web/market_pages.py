@@ -9,17 +9,17 @@ from typing import Any, Final
 from fastapi import Request, Response
 
 from rackstream.domain.signing.codec import parse_address
-from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.price_index import METHOD, gpu_prices
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.delivery_risks import refund_warnings
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import TradeCache
-from rackstream.features.trades.yields import priced_cluster, priced_clusters
+from rackstream.features.trades.routes import priced_cluster, priced_clusters
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
@@ -46,9 +46,11 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
     shown = listed[:CLUSTERS_A_PAGE]
     clusters = await reading.by_id(shown)
     rentals = (await leases.leases(block)).open_offers(block.time)[:ROWS]
+    renting = await reading.by_id(posted.offer.cluster_id for posted in rentals)
     traded = [clusters[cluster_id] for cluster_id in offered if cluster_id in clusters]
     return {
         "books": await priced_clusters(site, reading, traded),
+        "notices": await site.get(NoticeReader).of_clusters(reading, [*clusters, *renting]),
         "lending": [
             (ClusterPage(clusters[one.cluster_id], block.time), one)
             for one in lending
@@ -57,7 +59,7 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
         "after": shown[-1] if len(listed) > len(shown) else None,
         "collateral": await loans.for_sale(block, ROWS),
         "rentals": rentals,
-        "renting": await reading.by_id(posted.offer.cluster_id for posted in rentals),
+        "renting": renting,
         "prices": gpu_prices(await leases.new_leases(block)),
         "method": METHOD,
     }
@@ -69,9 +71,10 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     trades, number = site.get(TradeCache), reading.known(parse_id(cluster_id))
-    priced, offering, book, collateral = await asyncio.gather(
+    priced, offering, notices, book, collateral = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
+        site.get(NoticeReader).of_cluster(reading, number),
         trades.offers(reading.block, number),
         site.get(ShareLoanCache).for_sale(reading.block, ROWS, number),
     )
@@ -81,7 +84,7 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
         cluster=priced.cluster,
         priced=priced,
         chosen=offer,
-        sale_risk=await site.get(AuctionReader).risk(offering, reading.block),
+        notices=notices,
         warnings=refund_warnings(offering),
         offering=offering,
         asks=[posted for posted in book if posted.terms.is_sale],

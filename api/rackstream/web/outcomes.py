@@ -31,10 +31,12 @@ from rackstream.features.leases import messages as lease_messages
 from rackstream.features.loans.messages import loans as loan_messages
 from rackstream.features.offerings import messages as offering_messages
 from rackstream.features.payments import messages as payment_messages
+from rackstream.features.portfolios.claims import paid_dues
 from rackstream.features.share_loans import messages as share_loan_messages
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.trades import messages as trade_messages
 from rackstream.features.votes import messages as vote_messages
+from rackstream.formatting import price
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import since_block, site_of
 from rackstream.kit.web.wallet import wallet_answer
@@ -53,7 +55,12 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "withdraw": ("SubscriptionWithdrawn", "investor"),
         "refund": ("InvestorRefunded", "investor"),
     },
-    "Facility": {"deposit": ("Deposit", "owner"), "claim": ("LenderPaid", "lender")},
+    "CapitalProceeds": {"claimCapital": ("CapitalClaimed", "owner")},
+    "Facility": {
+        "deposit": ("Deposit", "owner"),
+        "book": ("ServiceBooked", None),
+        "claim": ("LenderPaid", "lender"),
+    },
     "Vehicle": {"consent": ("ConsentChanged", "account"), "act": ("CallMade", "actor")},
     "HolderGovernor": {
         "propose": ("ProposalCreated", "proposer"),
@@ -76,6 +83,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "rent": ("Rented", "lessee"),
         "setKey": ("KeySet", "holder"),
         "end": ("Ended", "holder"),
+        "payRefund": ("RefundPaid", "holder"),
     },
     "InferencePayments": {
         "depositFor": ("Deposited", "from"),
@@ -95,6 +103,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "setPrice": ("PriceAsked", None),
         "callLoan": ("Called", None),
         "withdrawCall": ("CallWithdrawn", None),
+        "payOwed": ("OwedPaid", "lender"),
         "lower": ("PriceLowered", None),
     },
 }
@@ -253,6 +262,8 @@ async def _describe(
     match call.contract.abi.name:
         case "ClusterShare" if events[0].name == "DelegateChanged":
             return vote_messages.describe_outcome(events[0])
+        case "CapitalProceeds" | "Leases" if paid := next(paid_dues(logs), None):
+            return f"{price(paid[1])} was paid out: {paid[0]}."
         case "HolderGovernor":
             return vote_messages.describe_outcome(events[0])
         case "Auction":

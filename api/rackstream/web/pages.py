@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from datetime import UTC, datetime
+from fractions import Fraction
 from http import HTTPStatus
 from math import ceil
 from pathlib import Path
@@ -25,18 +26,19 @@ from rackstream.errors import (
     StoreUnavailable,
 )
 from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount
-from rackstream.features.income.reader import portfolio_page
+from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
+from rackstream.features.income.reader import portfolio_page, total
+from rackstream.features.offerings.terms import describe_class
+from rackstream.features.portfolios.positions import total_of
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.routes import rates_of
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
-from rackstream.features.votes.reader import VoteReader
 from rackstream.formatting import dollars
 from rackstream.index.chain_index import ChainIndex
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.caches import in_time
 from rackstream.kit.web import charts, filters
-from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.kit.web.wallet import wallet_answer
 from rackstream.service.metrics import CONTENT_TYPE
@@ -45,10 +47,12 @@ from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone
 from rackstream.types import EPOCH_SECONDS, SILENT_AFTER_SECONDS, Address
 from rackstream.web.errors import NoHoldings
 from rackstream.web.history import account_history
-from rackstream.web.investments import InvestmentCache, account_investments
 from rackstream.web.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tasks
 from rackstream.web.statements import MEDIA_TYPES, StatementService
+
+_PATIENCE_SECONDS: Final = 5
+"""Holders see their income even if the rest of a portfolio takes longer to read."""
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -84,58 +88,67 @@ async def get_portfolio_form(request: Request, address: str | None = None) -> Re
 
 @routes.page("/portfolio/{address}")
 async def get_portfolio(request: Request, address: str, currency: str = "") -> Response:
-    """An account's shares and income. A page that has sent a transaction asks for the figures
-    `since` its block.
+    """An account's notices, holdings and income. A page that has sent a transaction asks for the
+    figures `since` its block.
     """
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).since(since_block(request))
-    holdings, borrowed, history, financed = await asyncio.gather(
+    reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
+    holdings, borrowed, history, account = await asyncio.gather(
         reading.holdings(owner),
         site.get(ShareLoanCache).unsettled_in_time(reading.block, owner),
         account_history(site.find(IndexQueries), owner),
-        in_time("investments", account_investments(site.get(InvestmentCache), reading, owner)),
+        in_time("account", reader.accounts.read(reading, owner), _PATIENCE_SECONDS),
     )
     portfolio = portfolio_page(owner, holdings, reading.block.time)
-    if not portfolio.rows:
-        investments = await account_investments(site.get(InvestmentCache), reading, owner)
-        # A renewed page can have lost its only subscription.
-        if investments or borrowed is None or borrowed or since_block(request):
-            return site.page(
-                "investments.html",
-                reading=reading,
-                owner=owner,
-                investments=investments,
-                borrowed=borrowed,
-            )
-        raise NoHoldings(f"{owner} has no shares", value=owner)
     rates, rate_problem = None, None
     try:
         rates = await rates_of(site, currency)
     except InvalidInput as error:
         rate_problem = error.message
-    cluster_ids = [row.cluster.reading.id for row in portfolio.rows]
-    valuation, waiting_votes = await asyncio.gather(
-        site.get(PortfolioReader).valuation(
-            reading.block, portfolio, borrowed or [], rates, site.clock.now_ms() // 1_000
-        ),
-        site.get(VoteReader).waiting_in_time(owner, cluster_ids, reading.block),
+    notices, positions, valuation = None, None, None
+    if account is not None:
+        notices, positions, valuation = await asyncio.gather(
+            in_time("notices", reader.notices.read(reading, account), _PATIENCE_SECONDS),
+            in_time("positions", reader.positions(reading, account), _PATIENCE_SECONDS),
+            in_time("valuation", reader.valuation(reading, account, rates, now), _PATIENCE_SECONDS),
+        )
+        has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
+        # A renewed page can have lost its only subscription.
+        if not (has_any or since_block(request)):
+            raise NoHoldings(f"{owner} has no shares", value=owner)
+    dues = GrowingAmount(
+        account.due_usd6 if account else 0, (Rate(reading.block.time, Fraction()),)
     )
+    ready = total([dues, *(row.ready for row in portfolio.rows)])
     return site.page(
         "portfolio.html",
-        # Without the shares in loan wallets, it would be too low.
-        valuation=None if borrowed is None else valuation,
-        rate_problem=rate_problem,
         reading=reading,
+        owner=owner,
         portfolio=portfolio,
+        ready=ready,
+        chart=_chart_of(ready),
+        account=account,
+        notices=notices,
+        positions=positions,
+        total=total_of(positions or ()),
+        valuation=valuation,
+        rate_problem=rate_problem,
+        borrowed=borrowed,
         history=history,
         index_block=None if history is None else history.block,
-        chart=_chart_of(portfolio.claimable),
-        owner=owner,
-        borrowed=borrowed,
-        waiting_votes=waiting_votes,
-        investments=financed,
+        origin=str(request.base_url).rstrip("/"),
+        rows=ROWS,
     )
+
+
+@routes.page("/glossary")
+async def get_glossary(request: Request) -> Response:
+    """The terms that pages use. `static/glossary.js` explains each where a page first has it."""
+    response = site_of(request).page("glossary.html")
+    response.headers["Cache-Control"] = "max-age=3600"
+    return response
 
 
 @routes.page("/portfolio/{address}/statement")
@@ -235,10 +248,13 @@ async def index_status(request: Request) -> dict[str, object]:
 async def get_account(request: Request, address: str) -> Response:
     """A connected wallet's dollars and admission, for the strip on every page."""
     account, platform = parse_address(address, "address"), site_of(request).platform
-    usd6, is_admitted = await asyncio.gather(
-        platform.stablecoin.balance_of(account), platform.identity.can_receive(account)
+    usd6, is_admitted, known = await asyncio.gather(
+        platform.stablecoin.balance_of(account),
+        platform.identity.can_receive(account),
+        platform.identity.attestation_of(account),
     )
-    text = f"{dollars(usd6)}, {'admitted' if is_admitted else 'not admitted'}"
+    state = f"admitted as {describe_class(known)}" if is_admitted and known else "not admitted"
+    text = f"{dollars(usd6)}, {state}"
     return wallet_answer(text=text, isAdmitted=is_admitted)
 
 

@@ -14,13 +14,17 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Body, Depends, Request, Response
 
+from rackstream.chain.abi import record_of
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.plan import Step
 from rackstream.chain.signer import KeySigner, send_plan
+from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import NotAuthorised
 from rackstream.features.platform.plans import mint
+from rackstream.features.share_loans.plans.borrower_plans import wallet_attestation
+from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.features.shares.plans import admit
 from rackstream.features.shares.reader import new_attestation
@@ -28,7 +32,7 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
 from rackstream.keys import well_known_key
 from rackstream.kit.web.site import site_of
 from rackstream.kit.web.wallet import WalletRoute, wallet_answer
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
 TEST_DOLLARS_USD6: Final = 10_000 * UNIT
 
@@ -133,6 +137,24 @@ async def post_admission(request: Request, address: _Wallet) -> Response:
             plan = await admit(platform, provider.address, attestation, provider.sign)
             await send_plan(platform, plan, provider)
     return wallet_answer(text="You are admitted as an investor, and can buy shares and lend.")
+
+
+@router.post("/loan-wallet")
+async def post_loan_wallet(
+    request: Request, address: _Wallet, cluster: Annotated[int, Body(ge=1, le=UINT32_MAX)]
+) -> Response:
+    """Admit the loan wallet of an admitted investor, as its KYC provider would."""
+    site, borrower = site_of(request), parse_address(address, "address")
+    platform, provider = site.platform, _signer(_KYC_PROVIDER)
+    async with site.get(TrialAccount).turn:
+        context = await ShareLoanContext.open(platform, borrower)
+        _, attestation = await wallet_attestation(context, await context.loan_id(cluster, borrower))
+        if attestation is not None:
+            record = record_of(Attestation, attestation)
+            await send_plan(
+                platform, await admit(platform, provider.address, record, provider.sign), provider
+            )
+    return wallet_answer(text="Your loan wallet is admitted.")
 
 
 async def _give_gas(request: Request, wallet: Address) -> None:

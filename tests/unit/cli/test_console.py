@@ -24,6 +24,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.payments.allocations import read_allocations
+from rackstream.formatting import price
 from tests.support.oracle import Figures, ReporterGroup, end_of, let_name_reporters, reporter_keys
 from tests.support.payments import FOREVER, CollectingGateway, key_of
 from tests.support.record import Record
@@ -112,7 +113,7 @@ def test_clusters__two_of_them__are_listed(shown):
 
 
 def test_clusters__none__says_how_to_register(shown, monkeypatch):
-    monkeypatch.setattr(BlockReader, "clusters", AsyncMock(return_value=[]))
+    monkeypatch.setattr(BlockReader, "by_id", AsyncMock(return_value={}))
 
     assert "`rackstream cluster register" in shown("clusters")
 
@@ -152,7 +153,7 @@ def test_verb__unknown_cluster__is_said(shown, verb):
 def test_portfolio__holder__sees_shares_income_and_rate(shown, market, holder):
     _stream_for(DAY // 4)
 
-    (row,) = _rows(shown("portfolio", holder).split("Concentration")[0])
+    (row,) = _rows(shown("portfolio", holder).split("Cost, worth and gain")[0])
 
     assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
     earned, claimed, claimable, a_day = (Decimal(cell[1:]) for cell in row[4:])
@@ -222,7 +223,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
         ("capital", 60 * USD - 1),
     ]
     assert sum(int(one["earned"]["usd6"]) for one in statements) == 675 * USD - 1
-    assert f"{int(statements[1]['paid']['usd6']):,}" in texts[1]
+    assert price(int(statements[1]["paid"]["usd6"])) in texts[1]
     assert f"{now}.json" in texts[1].replace("\n", "")
 
 
@@ -296,7 +297,7 @@ def test_uptime__reported_hours__are_shown_newest_first(
         "4.900 kWh",
     ]
     chain.mine(timestamp=end_of(first + 2) + 2 * DAY)
-    assert " s stale" in shown("uptime", 1)
+    assert "2 days stale" in shown("uptime", 1)
 
 
 def test_uptime__paid_but_no_billable_time__is_not_known(
@@ -378,7 +379,7 @@ def test_verb__fault_of_ours__keeps_its_trace(shown, monkeypatch):
     def fail(*_: object) -> None:
         raise ZeroDivisionError
 
-    monkeypatch.setattr(BlockReader, "clusters", fail)
+    monkeypatch.setattr(BlockReader, "by_id", fail)
 
     with pytest.raises(ZeroDivisionError):
         shown("clusters")

@@ -30,7 +30,11 @@ def ground(scenario: Scenario, deployer: AccountAPI) -> OpenShare:
 async def read(ground: OpenShare, holder: AccountAPI) -> list[IncomeStatement]:
     """Of this year and the last one, in case one ended within the test."""
     system = ground.scenario.system
-    contracts = {"ClusterRegistry": system.registry, "CapitalProceeds": system.capital}
+    contracts = {
+        "ClusterRegistry": system.registry,
+        "CapitalProceeds": system.capital,
+        "Waterfall": system.waterfall,
+    }
     records = {
         name: ContractRecord(Address(str(one.address)), 0, "", {}, "", "")
         for name, one in contracts.items()

@@ -17,7 +17,7 @@ from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import money, numbers, table_of
-from rackstream.statement.files import kind_of, write
+from rackstream.statement.files import kind_of, to_json, write
 from rackstream.statement.income_statement import IncomeStatement, Year, parse_zone
 from rackstream.statement.reader import StatementReader
 from rackstream.types import Address
@@ -41,7 +41,7 @@ async def _show(
     kind = None if path is None else kind_of(path)
     daily_rates = find_rates(currency, rates)
     statement = replace(await read(run.platform, owner, year, zone), rates=daily_rates)
-    run.show(statement, table(statement), *filter(None, [statement.rate_note]))
+    run.show(to_json(statement), table(statement), *filter(None, [statement.rate_note]))
     if path is not None and kind is not None:
         run.say(f"Written to {' and '.join(map(str, write(statement, kind, path)))}")
 
@@ -52,8 +52,9 @@ show = Verb("statement", _show, Needs())
 def table(statement: IncomeStatement) -> Table:
     """The months in which something was earned or paid."""
     columns, rates = statement.amounts, statement.rates
-    if not statement.interest_paid:
-        del columns["interest paid"]
+    for title in ("interest paid", "trades"):
+        if not columns[title]:
+            del columns[title]
 
     def cells(month: int | None) -> Iterator[str]:
         for rows in columns.values():

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
 from rackstream.features.loans.reader.vehicles import PriceDivision
-from rackstream.formatting import add_up_in_cents, dollars, price, utc
+from rackstream.formatting import UNIT, add_up_in_cents, dollars, price, utc
 
 
 def describe_stage(sale: Sale, now: int) -> str:
@@ -34,6 +34,12 @@ def in_cents(parts: PriceDivision) -> list[int]:
 def describe_division(parts: PriceDivision) -> str:
     lenders, operator, holders = map(dollars, in_cents(parts))
     return f"{lenders} to the lenders, {operator} to the operator, {holders} to the holders"
+
+
+def describe_per_share(parts: PriceDivision, supply: int) -> str:
+    """The holders' part for one of `supply` shares, rounded down to a hundredth of a cent."""
+    usd6 = parts.holders_usd6 * UNIT // (supply or 1) // 100 * 100
+    return f"{price(usd6)} a share"
 
 
 def describe_appraisal(appraisal: Appraisal) -> str:

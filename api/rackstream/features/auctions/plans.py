@@ -62,6 +62,7 @@ async def enforce(
             "The cluster is then retired, and debt that the price does not cover stays unpaid.",
             _ENFORCED,
         ],
+        invests_in=[cluster_id],
     )
 
 
@@ -86,6 +87,7 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
             *([_ENFORCED] if lot.facility else []),
         ],
         done_before=leads,
+        invests_in=[cluster_id],
     )
 
 

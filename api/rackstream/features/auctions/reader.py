@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -14,11 +13,10 @@ from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import NotFound
 from rackstream.features.clusters.governance import Auction, Lot, governance_of
-from rackstream.features.loans.contract import MIN_DEFAULT_USD6, Facility
+from rackstream.features.loans.contract import MIN_DEFAULT_USD6
 from rackstream.features.loans.reader.loans import LoanReader, LoansReading
 from rackstream.features.loans.reader.vehicles import PriceDivision, divide_price, facilities_of
 from rackstream.features.offerings.contract import Vehicle, first_block, offered_by
-from rackstream.features.offerings.reader.offerings import OfferingReading, unless_broken
 from rackstream.formatting import SECONDS_A_DAY, UNIT
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
@@ -40,13 +38,6 @@ class Stage(StrEnum):
     CURED = "cured"
     """It was enforced, and no loan is in default any more. It can only expire."""
     SOLD = "sold"
-
-
-class SaleRisk(StrEnum):
-    """A risk that the cluster is sold, which buyers of its shares must see first."""
-
-    DEFAULT = "default"
-    AUCTION = "auction"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,29 +112,6 @@ class AuctionReader:
         self._platform = platform
         self._loans = LoanReader(platform)
         self._events: dict[Address, FollowedEvents] = {}
-
-    async def risk(self, offering: OfferingReading | None, block: Block) -> SaleRisk | None:
-        """Takes far fewer calls than `sale`. None also if the cluster has no Auction."""
-        if offering is None or not offering.has_vote:
-            return None
-        risk = self._risk(offering.totals.vehicle, block)
-        return await unless_broken(risk, offering.cluster_id)
-
-    @cached()
-    async def _risk(self, address: Address, block: Block) -> SaleRisk | None:
-        client, at = self._platform.client, block.number
-        vehicle = Vehicle(client, address)
-        governance, facilities = await asyncio.gather(
-            governance_of(vehicle, block=at), vehicle.facilities(block=at)
-        )
-        assert governance is not None, "its holders have a vote"
-        lot, defaults = await asyncio.gather(
-            governance.auction.lot(block=at),
-            asyncio.gather(
-                *(Facility(client, loan).is_in_default(block=at) for loan in facilities)
-            ),
-        )
-        return SaleRisk.AUCTION if lot else SaleRisk.DEFAULT if any(defaults) else None
 
     @cached()
     async def sale(self, cluster_id: ClusterId, block: Block) -> Sale | None:

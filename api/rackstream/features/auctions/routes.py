@@ -25,6 +25,7 @@ routes: Final = Routes(
     {
         "auction_stage": messages.describe_stage,
         "division_in_cents": messages.in_cents,
+        "per_share": messages.describe_per_share,
         "appraisal": messages.describe_appraisal,
     },
 )

@@ -1,4 +1,7 @@
-"""`rackstream income`, and the verbs of `rackstream cluster` that show or move its money."""
+"""`rackstream income`, and the verbs of `rackstream cluster` that show or move its money.
+
+`income claim`, `cluster list` and `cluster view` span features, and are in `cli/`.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,6 @@ from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
-    ID,
     Reference,
     SixDecimals,
     Wallet,
@@ -19,12 +21,8 @@ from rackstream.kit.cli.options import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from rackstream.chain.contracts import ClusterShare
-    from rackstream.chain.signer import Sent
     from rackstream.kit.cli.run import Run
-    from rackstream.types import Address, ClusterId
+    from rackstream.types import Address
 
 HOURS_SHOWN: Final = 12
 
@@ -33,66 +31,12 @@ income = Noun("income", "Claim what your shares earned; pay and distribute a clu
 dollars_option = click.option(
     "--dollars", "amount", type=SixDecimals(), required=True, help="The amount."
 )
-_owner_option = click.option("--owner", type=Wallet(), help="The holder. Default: your account.")
-
-
-@income.sends("claim", signer="anybody; the income always goes to the holder or its payee")
-@click.option(
-    "--cluster",
-    "cluster_ids",
-    type=ID,
-    multiple=True,
-    help="Id of a cluster. Repeatable; default: all clusters.",
-)
-@_owner_option
-@click.option(
-    "--assigned-to",
-    type=Wallet(),
-    metavar="PAYEE",
-    help="Pay out the income that the holder assigned to PAYEE instead.",
-)
-async def claim(
-    run: Run, cluster_ids: tuple[ClusterId, ...], owner: Address | None, assigned_to: Address | None
-) -> None:
-    """Pay out a holder's income from all clusters, or from some."""
-    from rackstream.chain.plan import Plan
-    from rackstream.errors import TransactionRefused
-    from rackstream.features.income.plans import claims
-
-    platform, owner = run.platform, owner or run.address
-    shares = {number: await platform.share(number) for number in cluster_ids}
-    shares = shares or await claims.all_shares(platform)
-    if assigned_to is not None:
-        plan = await claims.plan_assigned_claims(platform, run.address, owner, assigned_to, shares)
-        if not _say_claims(run, await run.send(plan), shares, "AssignedIncomeClaimed"):
-            run.say(f"{assigned_to} has no income to claim that {owner} assigned", claims=[])
-        return
-    found = await claims.find_claims(platform, owner, shares)
-    terms = [claims.cannot_pay(found.refusals)] if found.refusals else []
-    sent = await run.send(Plan(found.steps, terms))
-    has_paid = _say_claims(run, sent, shares, "IncomeClaimed")
-    if refusals := {**found.refusals, **claims.skipped_claims(platform, sent.logs)}:
-        raise TransactionRefused(claims.cannot_pay(refusals), value=owner)
-    if not has_paid:
-        run.say(f"{owner} has no income to claim", claims=[])
-
-
-def _say_claims(run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], name: str) -> bool:
-    """Print the payments in the events with this name; False if there are none."""
-    from rackstream.formatting import price
-
-    claims = []
-    for cluster_id, share in shares.items():
-        for event in sent.events(share, name):
-            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
-            claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
-            run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)
-    return bool(claims)
+owner_option = click.option("--owner", type=Wallet(), help="The holder. Default: your account.")
 
 
 @income.sends("claim-proceeds", signer="anybody; the money always goes to the holder or its payee")
 @cluster_argument
-@_owner_option
+@owner_option
 async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> None:
     """Pay out a holder's part of a retired cluster's proceeds."""
     from rackstream.features.income.plans.claims import plan_proceeds_claim
@@ -177,43 +121,6 @@ async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> No
     for event in sent.events(run.platform.waterfall, "OperatingCostWithdrawn"):
         usd6 = event.fields["amountUsd6"]
         run.say(f"{price(usd6)} paid to {payee}", amountUsd6=usd6, payee=payee)
-
-
-@cluster.reads("list")
-async def list_clusters(run: Run) -> None:
-    """List all clusters: hardware, status, income of their holders, uptime."""
-    from rackstream.features.clusters.reader.figures import ClusterPage
-    from rackstream.features.clusters.schemas import clusters_answer
-    from rackstream.features.income import reader, tables
-
-    at = await reader.newest_block(run.platform)
-    found = await at.clusters(0, at.cluster_count)
-    pages = [ClusterPage(reading, at.block.time) for reading in found]
-    run.show(
-        clusters_answer(at.block, at.cluster_count, 0, found),
-        tables.clusters_table(pages, await run.platform.now())
-        if pages
-        else "No cluster is registered yet. `rackstream cluster register` registers one.",
-    )
-
-
-@cluster.reads("view")
-@cluster_argument
-async def view_cluster(run: Run, cluster_id: int) -> None:
-    """Show a cluster's specification, and where its income went."""
-    from rackstream.features.clusters.reader.figures import ClusterPage
-    from rackstream.features.clusters.schemas import cluster_answer
-    from rackstream.features.income import reader, schemas, tables
-    from rackstream.kit.cli.json_output import plain
-
-    at = await reader.newest_block(run.platform)
-    reading, tranches = await at.waterfall(cluster_id)
-    waterfall = schemas.waterfall_answer(at.block, reading, tranches)
-    run.show(
-        plain(cluster_answer(at.block, reading)) | {"waterfall": waterfall},
-        tables.facts_table(ClusterPage(reading, at.block.time), await run.platform.now()),
-        tables.waterfall_table(reading.income),
-    )
 
 
 @cluster.reads("uptime")

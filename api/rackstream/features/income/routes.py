@@ -12,7 +12,7 @@ from starlette.exceptions import HTTPException
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, Malformed
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, news_of_holding
-from rackstream.features.income.plans.claims import plan_claim, plan_payee
+from rackstream.features.income.plans.claims import plan_payee
 from rackstream.features.income.reader import portfolio_page
 from rackstream.features.income.schemas import (
     IncomeAnswer,
@@ -47,20 +47,14 @@ _FIRST_DAY: Final = date(2020, 1, 1)
 routes: Final = Routes(Path(__file__).parent, "portfolios")
 
 
-@routes.wallet("/claim")
-async def get_claim(request: Request, address: str, clusters: str) -> Response:
-    """The transaction that claims an account's income in these clusters."""
-    platform = site_of(request).platform
-    owner = parse_address(address, "address")
-    return next_step(await plan_claim(platform, owner, parse_clusters(clusters)))
-
-
 @routes.wallet("/payee")
 async def get_payee(request: Request, address: str, clusters: str, payee: str) -> Response:
     """The transaction that changes where an account's claims in a cluster are paid to."""
     platform = site_of(request).platform
     owner, to = parse_address(address, "address"), parse_address(payee.strip(), "payee")
-    return next_step(await plan_payee(platform, owner, parse_clusters(clusters)[0], to))
+    return await next_step(
+        request, await plan_payee(platform, owner, parse_clusters(clusters)[0], to)
+    )
 
 
 @routes.page("/portfolio/{address}/payments")

@@ -14,7 +14,7 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.income.reader import HoldingRow, PortfolioPage, grown
-from rackstream.formatting import dollars, percent, price, shares, utc
+from rackstream.formatting import dollars, duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import gpu_hours, money, numbers, table_of
 from rackstream.types import Epoch
 
@@ -24,10 +24,13 @@ BILLING_UNKNOWN: Final = (
 )
 
 
-def clusters_table(pages: Sequence[ClusterPage], now: int) -> Table:
+def clusters_table(
+    rows: Sequence[tuple[ClusterPage, Sequence[str], tuple[str, str]]], now: int
+) -> Table:
+    """Each row has a cluster, the marks of its notices, and its price and yield."""
     table = table_of("Clusters", "id", "share", "GPUs", "status")
-    numbers(table, "shares\nissued", "streaming\na day", "uptime")
-    for page in pages:
+    numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "yield\na year")
+    for page, marks, prices in rows:
         cluster, share = page.reading, page.reading.share
         spec, meters = cluster.spec, cluster.reports.meters
         table.add_row(
@@ -35,15 +38,21 @@ def clusters_table(pages: Sequence[ClusterPage], now: int) -> Table:
             f"{_text(share.name)}\n[dim]{_text(share.symbol)}[/dim]" if share else "–",
             f"{spec.gpu_count:,} × {_text(spec.gpu_model)}\n[dim]{_text(spec.region)}"
             f"\n{cluster.assurance.label}[/dim]",
-            cluster.registered.status.name.capitalize(),
+            "\n".join(
+                [
+                    cluster.registered.status.name.capitalize(),
+                    *(f"[red]{mark}[/red]" for mark in marks),
+                ]
+            ),
             shares(share.supply if share else 0),
             dollars(_a_day(page, now)),
             percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds),
+            *prices,
         )
     return table
 
 
-def facts_table(page: ClusterPage, now: int) -> Table:
+def facts_table(page: ClusterPage, prices: tuple[str, str], now: int) -> Table:
     cluster, share, spec = page.reading, page.reading.share, page.reading.spec
     name = _text(share.name) if share else "no share yet"
     pue = f"{spec.pue_bps // 10_000}.{spec.pue_bps % 10_000:04d}"
@@ -57,10 +66,12 @@ def facts_table(page: ClusterPage, now: int) -> Table:
         ("energy", f"{price(spec.tariff_usd6_per_kwh)} a kWh"),
         ("other cost", f"{price(spec.contracted_rate_usd6_per_gpu_hour)} a GPU-hour"),
         ("price paid", price(spec.price_paid_usd6)),
+        ("written off over", duration(spec.depreciation_life_seconds)),
         ("reserve target", price(spec.reserve_target_usd6)),
         ("shares", f"{shares(issued)} issued of {shares(authorised)} authorised"),
         ("share contract", share.address if share else "–"),
         ("streaming now, a day", dollars(_a_day(page, now))),
+        *zip(("price a share", "yield a year"), prices, strict=True),
     ):
         table.add_row(*row)
     return table
@@ -117,7 +128,7 @@ def uptime_table(page: ClusterPage, age_seconds: int, is_stale: bool) -> Table:
         ("billable utilisation", billable if page.is_billing_known else "not reported"),
         ("energy, before PUE", _kwh(meters.energy_wh)),
         ("last final hour", _hour(meters.epoch) if meters.epoch else "none"),
-        ("age of the reading", f"{age_seconds:,} s" + (" [red]stale[/red]" if is_stale else "")),
+        ("age of the reading", _age(age_seconds) + (" [red]stale[/red]" if is_stale else "")),
     ):
         table.add_row(*row)
     return table
@@ -183,7 +194,7 @@ def quality_table(cluster_id: int, hours: Sequence[AuditedHour]) -> Table:
 def _quality_cells(hour: AuditedHour, has_billing: bool) -> list[str]:
     related = money(hour.related_usd6)
     if hour.unknown_usd6:
-        related += f"\n[dim]payer unknown: {hour.unknown_usd6:,}[/dim]"
+        related += f"\n[dim]payer unknown: {price(hour.unknown_usd6)}[/dim]"
     billing = (hour.billable_gpu_seconds, hour.leaked_gpu_seconds)
     return [
         _gpu_hours(hour.busy_gpu_seconds),
@@ -221,6 +232,12 @@ def _shares_held(row: HoldingRow) -> str:
 def _text(text: str) -> str:
     """A stranger's text, which must control neither rich nor the terminal."""
     return escape("".join(char if char.isprintable() else "�" for char in text))
+
+
+def _age(seconds: int) -> str:
+    """Rounded down to hours, or to days, once it is that long."""
+    unit = next((unit for unit in (86_400, 3_600) if seconds >= 2 * unit), None)
+    return f"{seconds:,} s" if unit is None else duration(seconds // unit * unit)
 
 
 def _kwh(watt_hours: int) -> str:

@@ -41,6 +41,15 @@ def terms_lines(offer: LeaseOffer) -> Iterator[str]:
         yield f"  terms      SHA-256 {offer.terms_hash.hex()}"
 
 
+def describe_cost(lease: GpuLease, now: Epoch) -> str:
+    """A lease in a portfolio."""
+    return (
+        f"Lease {lease.lease_id} of {counted(lease.gpus, 'GPU')} in cluster {lease.cluster_id},"
+        f" {lease.phase_in(now)}: {price(lease.paid_usd6)} paid, {price(lease.refunded_usd6)}"
+        f" refunded, {price(lease.held_usd6)} in escrow."
+    )
+
+
 def summary_lines(book: LeaseBook, lease: GpuLease, now: Epoch) -> Iterator[str]:
     yield (
         f"lease {lease.lease_id}: {counted(lease.gpus, 'GPU')} of cluster {lease.cluster_id} at"

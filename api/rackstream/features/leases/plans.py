@@ -131,6 +131,7 @@ async def plan_rental(
         contract.step("rent", offer, gpus, first, until, text=text),
         terms=[*offer_lines(posted, now), await assurance_term(platform, offer.cluster_id)],
         done_before=next(held, None),
+        invests_in=[offer.cluster_id],
     )
 
 

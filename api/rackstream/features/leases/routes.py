@@ -88,7 +88,12 @@ async def rent_page(request: Request, offer: str = "") -> Response:
     shown = offers[:ROWS] + [dear for dear in offers[ROWS:] if dear.offer_id.hex() == chosen_id]
     clusters = await reading.by_id(posted.offer.cluster_id for posted in shown)
     return site.page(
-        "rent.html", reading=reading, offers=shown, clusters=clusters, chosen=chosen_id
+        "rent.html",
+        reading=reading,
+        offers=shown,
+        clusters=clusters,
+        chosen=chosen_id,
+        notices=await site.notices.of_clusters(reading, clusters),
     )
 
 

@@ -24,7 +24,7 @@ from rackstream.features.loans.messages.loans import (
 )
 from rackstream.features.loans.plans import borrowing, consents
 from rackstream.features.loans.plans.calls import VehicleCall
-from rackstream.features.loans.plans.lending import claim_booked, fund
+from rackstream.features.loans.plans.lending import fund
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.loans.reader.vehicles import find_call, spare_of
@@ -35,7 +35,7 @@ from rackstream.kit.web.api import ClusterIdPath, answer
 from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import next_step, parse_clusters, simulated_step, typed
+from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed
 from rackstream.types import ClusterId
 
 routes: Final = Routes(
@@ -60,6 +60,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=await cluster_page(reading, number),
         found=found,
+        notices=await site.notices.of_clusters(reading, [number]),
         loans=[LoanPage(loan, now) for loan in found.loans],
         calls=[CallPage(call, now, found.debts_usd6) for call in calls],
         refinanceable=await _refinanceable(site.platform, found, now),
@@ -123,14 +124,6 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
     with typed():
         usd6, number = parse_dollars(dollars, "The amount"), parse_whole(rank, "The loan")
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
-
-
-@routes.wallet("/claim-loan")
-async def get_claim_loan(request: Request, address: str, clusters: str, loan: str) -> Response:
-    """The transaction that pays a lender."""
-    lender, facility = parse_address(address, "address"), parse_address(loan, "loan")
-    cluster_id = parse_clusters(clusters)[0]
-    return next_step(await claim_booked(site_of(request).platform, lender, cluster_id, facility))
 
 
 @routes.api("/v1/clusters/{id}/loans", LoansAnswer, "A cluster's loans", 404)

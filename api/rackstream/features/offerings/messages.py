@@ -126,7 +126,9 @@ class OfferingPage:
             return f"The GPUs run. Those that pass the test by {deliver_by} are paid for."
         if state is OfferingState.SETTLED:
             return "The cluster went live in time. What was not paid to the supplier is refunded."
-        return "The offering failed. Everybody gets back what was not paid to the supplier."
+        return (
+            "The cluster will not be built. Everybody gets back what was not paid to the supplier."
+        )
 
     def at(self, second: int) -> str:
         return filters.moment(second, self.now)
@@ -178,6 +180,12 @@ class SubscriptionRow:
     def can_withdraw(self) -> bool:
         is_open = self.offering.reading.state is OfferingState.OPEN
         return is_open and self.offering.now < self.offering.withdraw_until
+
+    @property
+    def is_outstanding(self) -> bool:
+        """Whether its money is in escrow, or waits to be refunded."""
+        is_running = self.offering.reading.state in (OfferingState.OPEN, OfferingState.ALLOTTING)
+        return is_running or self.reading.refundable_usd6 > 0
 
     @property
     def state(self) -> str:

@@ -13,12 +13,13 @@ from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
 from rackstream.features.offerings.contract import Offering, Vehicle, first_block
 from rackstream.features.offerings.lost_wallets import freeze_step, refunds_lost_wallets
-from rackstream.features.offerings.messages import STATE_WORDS
+from rackstream.features.offerings.messages import STATE_WORDS, holding_rule
 from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.features.offerings.reader.terms import read_offering
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
+from rackstream.features.shares.contract import HoldingRefusal
+from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
 from rackstream.types import Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
@@ -63,6 +64,9 @@ async def subscribe(
     try:
         await platform.client.call(offering.address, step.data, sender=sender, block=NEXT_BLOCK)
     except ContractReverted as revert:
+        if revert.name == "Offering_SharesOutOfRange":
+            left = int(str(revert.arguments["limit"]))
+            await _require_within_holding(platform, cluster_id, investor, before + shares, left)
         # The stablecoin refuses too while the approval is missing.
         if revert.name.startswith("Offering_"):
             raise
@@ -73,13 +77,33 @@ async def subscribe(
             limit=held,
         )
     found = await read_offering(platform, cluster_id)
+    sheet = await OfferingReader(platform).term_sheet(found, await platform.client.block())
+    known = await platform.identity.attestation_of(investor)
     for_another = f"The shares, and any refund, go to {investor}, not to the account that pays."
     return Plan.of(
         await platform.approval(sender, offering, cost),
         step,
-        terms=[*map(str, found.risks.holders), *([] if investor == sender else [for_another])],
+        terms=[
+            *(str(term) for term in sheet.terms() if term.name == "Lock-up"),
+            *([sheet.own_lock_up(known)] if known else []),
+            *map(str, found.risks.holders),
+            *([] if investor == sender else [for_another]),
+        ],
         done_before=already if before and not in_all else None,
+        invests_in=[cluster_id],
     )
+
+
+async def _require_within_holding(
+    platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
+) -> None:
+    """The contract names the shares that are `left`, even if one investor may hold fewer."""
+    limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
+    if 0 < limits.maxHolding < left * UNIT:
+        rule = holding_rule(
+            HoldingRefusal.RECEIVER_ABOVE_MAXIMUM, limits.maxHolding, investor, shares
+        )
+        raise TransactionRefused(rule, value=shares, limit=limits.maxHolding // UNIT)
 
 
 async def unsubscribe(platform: Platform, sender: Address, cluster_id: int) -> Plan:

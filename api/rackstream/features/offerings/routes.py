@@ -62,6 +62,7 @@ async def offerings_page(request: Request, before: str = "") -> Response:
         "offerings.html",
         reading=reading,
         offerings=[await _page(reading, offering) for offering in found],
+        notices=await site.notices.of_clusters(reading, shown),
         before=shown[-1] if len(offered) > len(shown) else None,
     )
 
@@ -84,6 +85,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=cluster,
         offering=offering,
+        notices=await site.notices.of_clusters(reading, [number]),
         sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
         prospectus=await site.get(DocumentFolder).prospectus(number, found.terms.prospectus),
     )

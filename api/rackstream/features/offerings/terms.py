@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from rackstream.chain.views import ClusterSpec
+from rackstream.chain.views import Attestation, ClusterSpec
 from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.offerings.contract import OfferingTerms
@@ -69,6 +69,14 @@ class TermSheet:
         shares are unlocked, the earlier of the charter's day and the day in force applies."""
         ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
+
+    def own_lock_up(self, attestation: Attestation) -> str:
+        """The lock-up of one investor."""
+        end = self.locked_until.get(_CLASSES[attestation.investor_class - 1])
+        lock = (
+            f"you cannot sell before {utc(end)}" if end else "you have no lock-up after the start"
+        )
+        return f"As {describe_class(attestation)}, {lock}."
 
     def terms(self) -> list[Term]:
         return [
@@ -151,7 +159,7 @@ class TermSheet:
             yield f"There can be at most {counted(limits.maxHolders, 'investor')}."
         if self.excluded_countries:
             codes = ", ".join(f"{country:03d}" for country in self.excluded_countries)
-            yield f"These countries are excluded (ISO 3166-1): {codes}."
+            yield f"Investors are excluded if their country’s ISO 3166-1 number is: {codes}."
 
     def _loans(self) -> Iterator[str]:
         for rank, loan in enumerate(self.loans, start=1):
@@ -172,12 +180,16 @@ class TermSheet:
             if self.has_vote
             else "Sponsor and trustee together can go beyond that"
         )
+        caps = (
+            max(tariff, charter.maxTariffUsd6PerKwh),
+            max(rate, charter.maxContractedRateUsd6PerGpuHour),
+        )
+        rise = f"can raise it to {price(caps[0])} a kWh and {price(caps[1])} a GPU-hour"
         yield Term(
             "Running cost",
             f"The operator is paid first: {price(tariff)} a kWh and"
-            f" {price(rate)} {hour}. The trustee alone can raise it to"
-            f" {price(max(tariff, charter.maxTariffUsd6PerKwh))} a kWh and"
-            f" {price(max(rate, charter.maxContractedRateUsd6PerGpuHour))} a GPU-hour. {beyond}."
+            f" {price(rate)} {hour}. The trustee alone"
+            f" {rise if caps != (tariff, rate) else 'cannot raise it'}. {beyond}."
             " Each rise needs seven days’ notice.",
         )
         if spec.reserve_share_bps and spec.reserve_target_usd6:
@@ -186,3 +198,9 @@ class TermSheet:
                 f"{percent(spec.reserve_share_bps, BPS)} of the income after running cost and loans"
                 f" is kept to replace GPUs, up to {price(spec.reserve_target_usd6)}.",
             )
+
+
+def describe_class(attestation: Attestation) -> str:
+    """Such as "a retail investor"."""
+    name = _CLASSES[attestation.investor_class - 1]
+    return f"{'an' if name == 'institutional' else 'a'} {name} investor"

@@ -9,12 +9,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Final
 
 from rackstream.features.portfolios.reader import ClusterProfile
+from rackstream.features.trades.orders import Take, cost_of
 from rackstream.features.trades.reader import CoveredOffer
 from rackstream.formatting import CENT, UNIT
 from rackstream.types import Address
@@ -25,18 +26,6 @@ MAX_CLUSTERS: Final = 12
 MIN_TRADE_USD6: Final = UNIT
 
 _ROUNDS: Final = 100
-
-
-@dataclass(frozen=True, slots=True)
-class Take:
-    """One trade: `units` of an offer, in 10⁻⁶ shares."""
-
-    offer: CoveredOffer
-    units: int
-
-    @property
-    def cost_usd6(self) -> int:
-        return self.offer.terms.quote_usd6(self.units)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +69,6 @@ class ClusterSupply:
                 bought += units
                 budget_usd6 -= take.cost_usd6
         return takes
-
-
-def cost_of(takes: Iterable[Take]) -> int:
-    return sum(take.cost_usd6 for take in takes)
 
 
 def allocate(

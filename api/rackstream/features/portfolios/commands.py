@@ -30,41 +30,73 @@ portfolio = Noun("portfolio", "See what you hold, and buy across clusters.")
 async def view(
     run: Run, owner: Address | None, currency: str | None, rates: Sequence[Path], layout: str | None
 ) -> None:
-    """Show the shares of an address, their income and their concentration.
+    """Show an address's notices, holdings, income, gain and concentration.
 
     Default: your account.
     """
-    from rackstream.features.income.reader import newest_block, portfolio_page
+    from dataclasses import replace
+
+    from rackstream.domain.telemetry.epochs import epoch_at
+    from rackstream.features.income.reader import newest_block
     from rackstream.features.income.schemas import portfolio_answer
     from rackstream.features.income.tables import portfolio_table
+    from rackstream.features.leases.descriptions import describe_cost
+    from rackstream.features.leases.schemas import listed_lease
+    from rackstream.features.notices.schemas import listed_notices
+    from rackstream.features.portfolios import schemas, tables
     from rackstream.features.portfolios.rate_file import find_rates
     from rackstream.features.portfolios.reader import PortfolioReader
-    from rackstream.features.portfolios.schemas import valuation_answer
-    from rackstream.features.portfolios.tables import valuation_tables
     from rackstream.features.share_loans.reader.collateral import read_collateral
     from rackstream.features.share_loans.tables import collateral_table
-    from rackstream.features.votes.messages import describe_waiting
-    from rackstream.features.votes.reader import VoteReader
+    from rackstream.kit.cli.json_output import plain
 
-    daily_rates = find_rates(currency, rates, layout or "")
+    daily_rates, reader = find_rates(currency, rates, layout or ""), PortfolioReader(run.platform)
     owner, at = owner or run.address, await newest_block(run.platform)
-    holdings, now = await at.holdings(owner), await run.platform.now()
-    page = portfolio_page(owner, holdings, at.block.time)
-    loans = await read_collateral(run.platform, owner)
-    # The table's amounts have grown since the block; JSON has those of the block.
-    valued = page if run.mode.is_json else page.at(now)
-    reader = PortfolioReader(run.platform)
-    valuation = await reader.valuation(at.block, valued, loans, daily_rates, now)
-    tables = [portfolio_table(page, now)] if page.rows else []
-    tables += [collateral_table(loans)] if loans else []
-    held = [row.cluster.reading.id for row in page.rows]
-    votes = await VoteReader(run.platform).waiting_in_time(owner, held, at.block)
-    document = portfolio_answer(at.block, page).model_dump(mode="json", by_alias=True)
+    account, now = await reader.accounts.read(at, owner), await run.platform.now()
+    page, notices = account.page, await reader.notices.read(at, account)
+    # The tables' amounts have grown since the block; JSON has those of the block.
+    valued = account if run.mode.is_json else replace(account, page=page.at(now))
+    valuation = await reader.valuation(at, valued, daily_rates, now)
+    positions, loans = (
+        await reader.positions(at, valued),
+        await read_collateral(run.platform, owner),
+    )
+    parts = [
+        *([portfolio_table(page, now)] if page.rows else ()),
+        *([collateral_table(loans)] if loans else ()),
+        *(
+            [tables.positions_table(positions), *tables.valuation_tables(valuation)]
+            if positions
+            else ()
+        ),
+        *(describe_cost(lease, epoch_at(now)) for lease in account.leases),
+    ]
+    held = schemas.positions_answer(valued, positions)
+    document = plain(portfolio_answer(at.block, page)) | {
+        "valuation": schemas.valuation_answer(at.block, valuation),
+        "notices": listed_notices(notices),
+        "total": held.total,
+        "positions": held.positions,
+        "trades": held.trades,
+        "leases": [listed_lease(now, lease) for lease in account.leases],
+    }
     nothing = f"{owner} has no shares and no income on this chain."
+    run.show(document, *map(str, notices), *(parts or [nothing]))
+
+
+@portfolio.reads("notices", has_account=True)
+@click.argument("owner", metavar="[ADDRESS]", type=Wallet(), required=False)
+async def list_notices(run: Run, owner: Address | None) -> None:
+    """List what an address must know or do, the most urgent first. Default: your account."""
+    from rackstream.features.income.reader import newest_block
+    from rackstream.features.notices.schemas import notices_answer
+    from rackstream.features.portfolios.reader import PortfolioReader
+
+    owner, at = owner or run.address, await newest_block(run.platform)
+    reader = PortfolioReader(run.platform)
+    notices = await reader.notices.read(at, await reader.accounts.read(at, owner))
     run.show(
-        document | {"valuation": valuation_answer(at.block, valuation)},
-        *([*tables, *valuation_tables(valuation)] if tables else [nothing]),
-        *map(describe_waiting, votes or ()),
+        notices_answer(at.block, notices), *([*map(str, notices)] or [f"{owner} has no notices."])
     )
 
 

@@ -8,26 +8,32 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import astuple, dataclass, replace
+from dataclasses import dataclass, replace
 from typing import Final
 
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.notice import Kind
 from rackstream.features.offerings.delivery_risks import read_share_warnings
 from rackstream.features.portfolios.allocation import (
     MIN_TRADE_USD6,
     ClusterSupply,
     Seller,
-    Take,
     allocate,
-    cost_of,
 )
 from rackstream.features.portfolios.reader import PARALLEL, ClusterProfile, PortfolioReader
 from rackstream.features.shares.reader import transfer_refusal
-from rackstream.features.trades.messages import TradeRefused, describe_rule, describe_take
+from rackstream.features.trades.messages import (
+    OUT_OF_DATE,
+    TradeRefused,
+    describe_rule,
+)
+from rackstream.features.trades.orders import Take, cost_of
 from rackstream.features.trades.plans import TradePlanner, money_obstacle, require_ranges
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
 from rackstream.formatting import UNIT, dollars, percent, price
@@ -36,6 +42,9 @@ from rackstream.types import Address, ClusterId
 MAX_USD6: Final = 10**9 * UNIT
 MAX_PREMIUM_PERCENT: Final = 100_000
 OFFERS_A_CLUSTER: Final = 10
+
+_AVOIDED: Final = (Kind.DEFAULT, Kind.AUCTION, Kind.OBJECTION, Kind.FAILED_OFFERING)
+"""With these notices, book value says little about what a share will pay."""
 
 _MIN_LIFE_SECONDS: Final = 600
 """An offer that expires sooner could end while the buyer signs."""
@@ -97,6 +106,13 @@ class Proposal:
         return max(self.purchase.budget_usd6 - self.spent_usd6 - self.cost_usd6, 0)
 
     @property
+    def sufficient_cap_percent(self) -> int | None:
+        """The cap with which the plan's operators could get the whole amount, if it is higher."""
+        operators = {cluster.operators for cluster in self.takes}
+        cap = -(-100 // len(operators)) if operators else 0
+        return cap if cap > self.purchase.cap_percent else None
+
+    @property
     def notes(self) -> list[str]:
         """Notes and warnings to show with the trades."""
         purchase, notes = self.purchase, list(self.warnings)
@@ -116,8 +132,9 @@ class Proposal:
                 f"{dollars(self.unplaced_usd6)} stays in your wallet: the open offers, the holding"
                 f" rules and the cap of {purchase.cap_percent} % for each operator allow no more."
             )
-            notes += [f"Cluster {key} is left out. {why}" for key, why in self.skipped.items()]
-        return notes
+            if cap := self.sufficient_cap_percent:
+                notes.append(f"So few operators sell that only a cap of {cap} % can spend it all.")
+        return notes + [f"Cluster {key} is left out. {why}" for key, why in self.skipped.items()]
 
 
 class PurchasePlanner:
@@ -131,12 +148,13 @@ class PurchasePlanner:
 
     async def propose(self, purchase: Purchase) -> Proposal:
         """Choose the trades at the newest block. The buyer needs no dollars yet."""
-        block, now = await self._platform.client.block(), await self._platform.now()
+        reading, now = await newest_block(self._platform), await self._platform.now()
+        block = reading.block
         if reason := await money_obstacle(self._coin, purchase.buyer):
             raise TradeRefused(reason, value=purchase.buyer)
         earlier, spent = await self._earlier(purchase, block), Counter[ClusterProfile]()
         for cluster_id, trade in earlier:
-            spent[await self._reader.profile(block, cluster_id)] += trade.amount_usd6
+            spent[await self._reader.profile(reading, cluster_id)] += trade.amount_usd6
         sales = defaultdict[ClusterId, list[CoveredOffer]](list)
         for offer in await self._reader.offers.book(block.number, now + _MIN_LIFE_SECONDS):
             terms = offer.terms
@@ -144,7 +162,7 @@ class PurchasePlanner:
             if terms.is_sale and is_available and terms.maker != purchase.buyer:
                 sales[terms.cluster_id].append(offer)
         found = await map_concurrently(
-            lambda offers: self._supply(purchase, block, offers), sales.values(), PARALLEL
+            lambda offers: self._supply(purchase, reading, offers), sales.values(), PARALLEL
         )
         supplies = [supply for supply in found if isinstance(supply, ClusterSupply)]
         takes = allocate(supplies, purchase.budget_usd6, purchase.cap_usd6, spent)
@@ -158,17 +176,19 @@ class PurchasePlanner:
 
     async def plan(self, proposal: Proposal) -> Plan:
         """The transactions of a proposal. Raises TradeRefused if the buyer cannot pay."""
+        purchase = proposal.purchase
         if not proposal.takes:
             return Plan(note="\n".join(["Nothing is bought.", *proposal.notes]))
         terms = [
             f"Cluster {cluster.id}: {dollars(cost_of(takes))}"
-            f" ({percent(cost_of(takes), proposal.purchase.budget_usd6)}), {cluster.gpu_model} in"
+            f" ({percent(cost_of(takes), purchase.budget_usd6)}), {cluster.gpu_model} in"
             f" {cluster.region}, operated by {' and '.join(cluster.operators)}. The book value of"
             f" a share is {price(cluster.book_usd6)}."
             for cluster, takes in proposal.takes.items()
         ]
-        steps = await self._steps(proposal.purchase, proposal.all_takes)
-        return Plan(steps, [*terms, *proposal.notes])
+        steps = await self._trades.steps(purchase.buyer, proposal.all_takes, purchase.tag)
+        clusters = [cluster.id for cluster in proposal.takes]
+        return Plan(steps, [*terms, *proposal.notes], invests_in=clusters)
 
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
         """Plan the rest of a proposal that a page showed. `shown` has its units by offer, and
@@ -183,41 +203,25 @@ class PurchasePlanner:
         left = {offer_id: units for offer_id, units in shown.items() if offer_id not in done}
         if not left:
             return Plan(note="All trades of this plan are made.")
-        book = await self._reader.offers.book(block.number, await self._platform.now())
-        takes = [Take(offer, left[offer.id]) for offer in book if offer.id in left]
+        takes = await self._trades.still_open(left)
         total = cost_of(takes) + sum(trade.amount_usd6 for trade in earlier)
-        if (
-            len(takes) < len(left)
-            or not done <= shown.keys()
-            or total > purchase.budget_usd6
-            or not all(take.offer.terms.is_sale for take in takes)
-            or not all(0 < take.units <= take.offer.covered for take in takes)
-        ):
-            raise TradeRefused("This plan is out of date. Reload the page to plan the rest.")
-        steps = await self._steps(purchase, takes)
-        return Plan(steps, later=["The other trades of the plan."] if len(steps) > 1 else ())
-
-    async def _steps(self, purchase: Purchase, takes: Sequence[Take]) -> list[Step]:
-        cost, market = cost_of(takes), self._trades.market
-        if cost > (held := await self._coin.balance_of(purchase.buyer)):
-            text = f"The purchase costs {price(cost)}, and you have {price(held)}."
-            raise TradeRefused(text, value=cost, limit=held)
-        approval = await self._trades.dollar_approval(purchase.buyer, cost)
-        trades = (
-            Step(
-                market.address,
-                market.encode("take", astuple(take.offer.terms), take.units) + purchase.tag,
-                describe_take(take.offer.terms, take.units),
-            )
-            for take in takes
+        is_purchase = takes[0].offer.terms.is_sale
+        if not (is_purchase and done <= shown.keys() and total <= purchase.budget_usd6):
+            raise TradeRefused(OUT_OF_DATE)
+        steps = await self._trades.steps(purchase.buyer, takes, purchase.tag)
+        return Plan(
+            steps,
+            later=["You sign each trade in turn."] if len(takes) > 1 else (),
+            invests_in=[take.offer.terms.cluster_id for take in takes],
         )
-        return [*([approval] if approval else []), *trades]
 
     async def _earlier(
         self, purchase: Purchase, block: Block
     ) -> list[tuple[ClusterId, ShareTrade]]:
         """The trades of this purchase, oldest first."""
-        bought = await self._reader.offers.purchases(purchase.buyer, block.number)
+        offers, buyer = self._reader.offers, purchase.buyer
+        traded = await offers.trades_of(await offers.history(block.number), buyer)
+        bought = [(cluster_id, trade) for cluster_id, trade in traded if trade.buyer == buyer]
 
         async def is_tagged(trade: ShareTrade) -> bool:
             request = self._platform.client.request
@@ -229,11 +233,14 @@ class PurchasePlanner:
         return [found for found, is_ours in zip(bought, tagged, strict=True) if is_ours]
 
     async def _supply(
-        self, purchase: Purchase, block: Block, sales: Sequence[CoveredOffer]
+        self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
         """The cheapest offers of one cluster that the buyer can take, or why there are none."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
-        cluster = await self._reader.profile(block, sales[0].terms.cluster_id)
+        cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
+        for notice in await self._reader.accounts.notices.of_cluster(reading, cluster.id):
+            if notice.kind in _AVOIDED:
+                return notice.text
         share = (await platform.share(cluster.id)).address
         min_holding, max_holding, max_holders, *_ = await identity.read("limitsOf", share)
         held = await identity.read("investorHolding", share, buyer)

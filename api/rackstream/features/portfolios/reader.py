@@ -1,4 +1,4 @@
-"""Reads a portfolio's value, and its concentration by operator, region and GPU model."""
+"""Reads a portfolio's positions, and its concentration by operator, region and GPU model."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import partial
 from typing import Final
 
 from rackstream.chain import roles
@@ -16,12 +17,15 @@ from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Group
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.income.reader import PortfolioPage
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.portfolios import positions
+from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.notices import WalletNotices
+from rackstream.features.portfolios.positions import Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
-from rackstream.features.share_loans.reader.positions import LoanPosition
-from rackstream.features.share_loans.reader.share_value import ShareValueReader
-from rackstream.features.trades.reader import ShareOfferReader
+from rackstream.features.share_loans.reader.share_value import book_value_down
+from rackstream.features.trades.orders import Order
 from rackstream.formatting import UNIT
 from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
@@ -124,59 +128,87 @@ class Valuation:
 
 
 class PortfolioReader:
-    """Reads each cluster's profile once for a block."""
+    """Values accounts. Its methods raise as those of `AccountReader`."""
 
-    def __init__(self, platform: Platform, offers: ShareOfferReader | None = None) -> None:
+    def __init__(self, platform: Platform) -> None:
         self.platform = platform
-        self.offers = offers or ShareOfferReader(platform)
-        self._values = ShareValueReader(platform, self.offers)
+        self.accounts = AccountReader(platform)
+        self.notices = WalletNotices(self.accounts)
+        self.offers = self.accounts.trades.reader
         self._roles: FollowedBook[_Members] | None = None
         if record := platform.deployment.find("Authority"):
             names = ["RoleGranted", "RoleRevoked"]
             events = FollowedEvents(platform.authority, names, record.block)
             self._roles = FollowedBook(events, _Members(), _members_after)
 
-    @cached()
-    async def profile(self, block: Block, cluster_id: ClusterId) -> ClusterProfile:
-        registry, at = self.platform.registry, block.number
-        (spec, _), cluster, members = await asyncio.gather(
-            registry.spec_at(cluster_id, epoch_at(block.time), block=at),
-            registry.cluster(cluster_id, block=at),
+    async def profile(self, reading: BlockReader, cluster_id: ClusterId) -> ClusterProfile:
+        block, shared = reading.block, self.accounts.notices
+        cluster, offering, members = await asyncio.gather(
+            reading.cluster(cluster_id),
+            shared.offerings.at(block, cluster_id),
             self._members(block),
         )
-        operators = members.of(roles.over(roles.OPERATOR, cluster_id))
-        is_retired = cluster.status is ClusterStatus.RETIRED
+        loans = await shared.loans.loans(reading, cluster_id) if offering else None
+        operators = [*members.of(roles.over(roles.OPERATOR, cluster_id))]
+        if not operators:
+            operators = [
+                await self.platform.registry.read("issuerOf", cluster_id, block=block.number)
+            ]
+        spec, supply = cluster.spec, cluster.share.supply if cluster.share else 0
+        book = book_value_down(cluster.registered, spec, cluster.income, loans, supply, block.time)
         return ClusterProfile(
-            cluster_id,
-            tuple(sorted(operators or [await registry.read("issuerOf", cluster_id, block=at)])),
-            spec.region,
-            spec.gpu_model,
-            0 if is_retired else await self._values.book_usd6(cluster_id, cluster, block),
+            cluster_id, tuple(sorted(operators)), spec.region, spec.gpu_model, book
         )
 
     async def valuation(
         self,
-        block: Block,
-        page: PortfolioPage,
-        loans: Sequence[LoanPosition],
+        reading: BlockReader,
+        account: AccountReading,
         rates: DailyRates | None = None,
         now: int = 0,
     ) -> Valuation:
-        """Shares in the wallets of the owner's `loans` count too. Values are rounded down."""
-        units = Counter({row.cluster.reading.id: row.account.balance for row in page.rows})
-        for loan in loans:
-            if loan.history.wallet != page.owner:
-                units[ClusterId(loan.history.id.cluster_id)] += loan.shares
-        profiles = await map_concurrently(
-            lambda cluster_id: self.profile(block, cluster_id), sorted(+units), PARALLEL
-        )
+        """Shares in the owner's loan wallets count too. Values are rounded down."""
+        units, page = held_units(account), account.page
+        profiles = await map_concurrently(partial(self.profile, reading), sorted(+units), PARALLEL)
         return Valuation(
             {cluster: units[cluster.id] * cluster.book_usd6 // UNIT for cluster in profiles},
-            sum(row.ready.usd6 for row in page.rows),
+            sum(row.ready.usd6 for row in page.rows) + account.due_usd6,
             page.claimable.a_day if page.rows else 0,
-            max(now, block.time),
+            max(now, reading.block.time),
             rates,
         )
+
+    async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
+        """By cluster."""
+        units, block = held_units(account), reading.block
+
+        async def shares(cluster_id: ClusterId) -> Position:
+            bids = await self.accounts.trades.best_offers(
+                block, cluster_id, is_sale=False, taker=account.owner
+            )
+            profile, takes = await asyncio.gather(
+                self.profile(reading, cluster_id),
+                Order(cluster_id, False, units[cluster_id]).fill(bids),
+            )
+            return positions.of_shares(account, cluster_id, profile.book_usd6, takes)
+
+        held = {*units, *(row.reading.cluster_id for row in account.subscriptions)}
+        held |= {entry.cluster_id for entry in account.entries if entry.kind is EntryKind.SALE}
+        found = await map_concurrently(shares, held, PARALLEL)
+        for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
+            is_retired = cluster.registered.status is ClusterStatus.RETIRED
+            found.append(positions.of_loans(account, cluster.id, is_retired=is_retired))
+        found += [*positions.of_borrowing(account), *await self._lending(block, account.owner)]
+        return sorted(found, key=lambda position: position.cluster_id)
+
+    async def _lending(self, block: Block, lender: Address) -> Iterable[Position]:
+        cache, debts = self.accounts.share_loans, Counter[int]()
+        book = await cache.book(block)
+        loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
+        running = (loan for loan in loans if loan.is_open and loan.lender == lender)
+        for loan in await cache.positions(block, running):
+            debts[loan.history.id.cluster_id] += loan.debt_usd6
+        return positions.of_lending(lender, loans, debts)
 
     @cached(BLOCKS_KEPT)
     async def _members(self, block: Block) -> _Members:

@@ -1,40 +1,56 @@
-"""The page, wallet route and REST routes of valuations and spread purchases."""
+"""The routes of positions, claims, a wallet's notices, and spread purchases."""
 
 from __future__ import annotations
 
 import asyncio
-import re
+from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated, Final
+from uuid import NAMESPACE_URL, uuid5
 
 from fastapi import Query, Request, Response
+from starlette.exceptions import HTTPException
 
+from rackstream.chain.plan import Plan
 from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import Conflict, InvalidInput, NotFound
+from rackstream.errors import Conflict, InvalidInput, NotFound, TransactionRefused
 from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.features.income.reader import portfolio_page
+from rackstream.features.income.plans.claims import plan_claim
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.feeds import Feed
+from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
+from rackstream.features.portfolios.claims import plan_dues
+from rackstream.features.portfolios.notices import POLL_SECONDS, NoticePolls
 from rackstream.features.portfolios.plans import MAX_PREMIUM_PERCENT, Purchase, PurchasePlanner
 from rackstream.features.portfolios.rate_file import RateFiles
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.schemas import (
+    PositionsAnswer,
     PurchaseAnswer,
     ValuationAnswer,
+    positions_answer,
     purchase_answer,
     valuation_answer,
 )
-from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.messages import TradeRefused
+from rackstream.features.trades.routes import parse_takes
+from rackstream.formatting import short
 from rackstream.kit.web.api import AddressPath, answer
 from rackstream.kit.web.fields import parse_dollars, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, site_of
-from rackstream.kit.web.wallet import next_step, typed
+from rackstream.kit.web.wallet import next_step, parse_clusters, typed
 from rackstream.service.web.problems import status_of
 from rackstream.types import Address
 
-_TAKE: Final = re.compile(r"([0-9a-f]{64}):([0-9]{1,20})")
+_CLAIM_SECONDS: Final = 10
+
+_FEEDS: Final = {
+    "atom": (Feed.atom, "application/atom+xml"),
+    "ics": (Feed.calendar, "text/calendar"),
+}
 
 routes: Final = Routes(Path(__file__).parent, "portfolios")
 
@@ -61,6 +77,8 @@ async def get_purchase_page(
             proposal = await _planner(site).propose(_purchase(owner, dollars, cap, premium, name))
     except (Conflict, InvalidInput, NotFound) as error:
         problem, status = error.message, status_of(error)
+    planned = proposal.takes if proposal else {}
+    reading = await site.get(ChainReader).since(proposal.block.number if proposal else 0)
     fields = {"dollars": dollars, "cap": cap, "premium": premium, "name": name}
     return site.page(
         "purchase.html",
@@ -68,8 +86,28 @@ async def get_purchase_page(
         owner=owner,
         fields=fields,
         proposal=proposal,
+        notices=await site.notices.of_clusters(reading, [cluster.id for cluster in planned]),
         problem=problem,
     )
+
+
+@routes.wallet("/claim")
+async def get_claim(request: Request, address: str, clusters: str) -> Response:
+    """The next transaction that pays an account what it is owed in these clusters. Income is last,
+    because more of it is due as soon as it is claimed."""
+    site, owner = site_of(request), parse_address(address, "address")
+    cluster_ids, reading = parse_clusters(clusters), await newest_block(site.platform)
+    accounts = site.get(PortfolioReader).accounts
+    dues = await plan_dues(accounts, reading, owner, cluster_ids, _CLAIM_SECONDS)
+    try:
+        income = (await plan_claim(site.platform, owner, cluster_ids)).steps
+    except TransactionRefused as refusal:
+        if not dues.steps:
+            raise TransactionRefused(" ".join([*dues.terms, refusal.message])) from None
+        income = ()
+    steps = [*dues.steps, *income]
+    later = ["You sign each payment in turn."] if len(steps) > 1 else ()
+    return await next_step(request, Plan(steps, dues.terms, later=later))
 
 
 @routes.wallet("/purchase")
@@ -85,12 +123,12 @@ async def get_purchase(
     site, buyer = site_of(request), parse_address(address, "address")
     with typed():
         purchase = Purchase(buyer, parse_dollars(dollars, "The amount"), name=name)
-    shown = {bytes.fromhex(offer): int(units) for offer, units in _TAKE.findall(takes)}
+    shown = parse_takes(takes)
     if not shown:
         raise TradeRefused("Make a plan first.")
     plan = await _planner(site).resume(purchase, shown, made)
     await simulate(site.platform, plan.steps, buyer)
-    return next_step(plan)
+    return await next_step(request, plan)
 
 
 @routes.api(
@@ -106,13 +144,48 @@ async def get_valuation(
     """Shares in the address's loan wallets count too."""
     site, owner = site_of(request), parse_address(address, "address")
     rates, reading = await rates_of(site, currency), await site.get(ChainReader).latest()
-    block = reading.block
-    page = portfolio_page(owner, await reading.holdings(owner), block.time)
-    cache = site.get(ShareLoanCache)
-    loans = await cache.positions(block, (await cache.loans_of(block, owner)).borrowed)
-    now = site.clock.now_ms() // 1_000
-    valuation = await site.get(PortfolioReader).valuation(block, page, loans, rates, now)
-    return answer(request, valuation_answer(block, valuation))
+    reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000
+    account = await reader.accounts.read(reading, owner)
+    valuation = await reader.valuation(reading, account, rates, now)
+    return answer(request, valuation_answer(reading.block, valuation))
+
+
+@routes.api("/v1/portfolio/{address}/positions", PositionsAnswer, "Cost, worth and gain", 400)
+async def get_positions(request: Request, address: AddressPath) -> Response:
+    """Each holding of an address, their total, and the trades behind them."""
+    site, owner = site_of(request), parse_address(address, "address")
+    reader, reading = site.get(PortfolioReader), await site.get(ChainReader).latest()
+    account = await reader.accounts.read(reading, owner)
+    return answer(request, positions_answer(account, await reader.positions(reading, account)))
+
+
+@routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "What an investor must know", 400)
+async def get_notices(request: Request, address: AddressPath) -> Response:
+    """The notices of an address, and of the clusters in which it has a stake. They can be a minute
+    old. Without `/v1`, and with `.atom` or `.ics`, the path has them as a feed or a calendar."""
+    polls = site_of(request).get(NoticePolls)
+    account, notices = await polls.get(parse_address(address, "address"))
+    return answer(request, notices_answer(account.block, notices))
+
+
+@routes.page("/portfolio/{address}/notices.{kind}")
+async def get_feed(request: Request, address: str, kind: str) -> Response:
+    site, owner = site_of(request), parse_address(address, "address")
+    if kind not in _FEEDS:
+        raise HTTPException(HTTPStatus.NOT_FOUND)
+    account, notices = await site.get(NoticePolls).get(owner)
+    name = f"eip155:{site.platform.chain_id}:{site.platform.registry.address}/{owner}"
+    feed = Feed(
+        uuid5(NAMESPACE_URL, name),
+        f"Rackstream notices of {short(owner)}",
+        str(request.base_url).rstrip("/"),
+        f"/portfolio/{owner}",
+        account.block.time,
+        notices,
+    )
+    write, media_type = _FEEDS[kind]
+    headers = {"Cache-Control": f"private, max-age={POLL_SECONDS}"}
+    return Response(write(feed), headers=headers, media_type=media_type)
 
 
 @routes.api(

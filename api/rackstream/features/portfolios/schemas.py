@@ -1,16 +1,64 @@
-"""JSON models of valuations and purchase plans, for the REST API and for `--json`."""
+"""JSON models of positions, valuations and purchase plans, for the REST API and for `--json`."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import date
+from typing import Annotated
 
 from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.domain.signing.codec import to_hex
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
+from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
+
+_Signed = Annotated[str, Field(pattern="^-?[0-9]+$")]
+
+
+class PositionAmounts(Model):
+    """gain = book + income + returned − paid. Income and returned money may still be unclaimed."""
+
+    paid_usd6: BigInteger
+    returned_usd6: BigInteger = Field(
+        description="Sales, refunds, proceeds and repaid principal; or what was borrowed."
+    )
+    income_usd6: BigInteger
+    book_usd6: _Signed = Field(description="The worth by book value. A debt is negative.")
+    bid_usd6: _Signed = Field(description="The worth if shares were sold to the open bids.")
+    unbid_units: BigInteger = Field(description="The shares that no bid would take.")
+    gain_usd6: _Signed | None = Field(description="Null if a transfer makes the cost unknown.")
+    bid_gain_usd6: _Signed | None = Field(description="Null also unless `unbidUnits` is 0.")
+
+
+class ListedPosition(PositionAmounts):
+    kind: PositionKind
+    cluster_id: int
+    units: BigInteger
+    notes: list[str]
+
+
+class ListedEntry(Model):
+    """A change of the address's shares and dollars. Each is negative if the address gave it."""
+
+    time: int
+    cluster_id: int
+    kind: EntryKind
+    units: _Signed = Field(description="For a loan, its vault shares.")
+    amount_usd6: _Signed
+    transaction: Hash
+
+
+class PositionsAnswer(Model):
+    block: AnswerBlock
+    claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
+    total: PositionAmounts
+    positions: list[ListedPosition]
+    trades: list[ListedEntry] = Field(description="Oldest first.")
 
 
 class ListedExposure(Model):
@@ -38,7 +86,7 @@ class ValuationAnswer(Model):
     book_usd6: BigInteger = Field(
         description="Its part of hardware after depreciation + reserve − loans, in all clusters."
     )
-    claimable_usd6: BigInteger
+    claimable_usd6: BigInteger = Field(description="All that a claim pays, not only income.")
     daily_usd6: BigInteger = Field(description="Income of 24 hours at the present rate.")
     operators: list[ListedExposure] = Field(
         description="A cluster counts for each of its operators."
@@ -67,6 +115,19 @@ class PurchaseAnswer(Model):
     unplaced_usd6: BigInteger
     trades: list[PlannedTrade]
     notes: list[str]
+
+
+def positions_answer(account: AccountReading, positions: Sequence[Position]) -> PositionsAnswer:
+    return PositionsAnswer.from_record(
+        block=answer_block(account.block),
+        claimable_usd6=account.page.claimable.usd6 + account.due_usd6,
+        total=PositionAmounts.from_record(total_of(positions)),
+        positions=[ListedPosition.from_record(position) for position in positions],
+        trades=[
+            ListedEntry.from_record(entry, amount_usd6=entry.usd6, transaction=entry.tx_hash)
+            for entry in account.entries
+        ],
+    )
 
 
 def valuation_answer(block: Block, valuation: Valuation) -> ValuationAnswer:

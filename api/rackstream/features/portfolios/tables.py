@@ -1,13 +1,38 @@
-"""The tables that `rackstream portfolio view` prints for a valuation."""
+"""The tables that `rackstream portfolio view` prints for positions and a valuation."""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 from rich.table import Table
 from rich.text import Text
 
+from rackstream.features.portfolios.positions import Position, total_of
 from rackstream.features.portfolios.reader import Valuation
+from rackstream.features.trades.messages import share_count
 from rackstream.formatting import dollars, percent
 from rackstream.kit.cli.tables import numbers, table_of
+
+
+def positions_table(positions: Sequence[Position]) -> Table:
+    table = table_of("Cost, worth and gain", "cluster", "holding")
+    numbers(table, "paid", "got back", "income", "at the bid", "by book value", "gain")
+
+    def cells(position: Position) -> list[str]:
+        amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
+        gain = "unknown" if position.gain_usd6 is None else dollars(position.gain_usd6)
+        if position.bid_gain_usd6 not in (None, position.gain_usd6):
+            gain += f"\n[dim]{dollars(position.bid_gain_usd6 or 0)} at the bid[/dim]"
+        return [*map(dollars, (*amounts, position.bid_usd6, position.book_usd6)), gain]
+
+    for position in positions:
+        name = share_count(position.units) if position.units else position.kind
+        notes = (f"[dim]{note}[/dim]" for note in position.notes)
+        table.add_row(str(position.cluster_id), "\n".join([name, *notes]), *cells(position))
+    if len(positions) > 1:
+        table.add_section()
+        table.add_row("all", "", *cells(total_of(positions)))
+    return table
 
 
 def valuation_tables(valuation: Valuation) -> list[Table | str]:

@@ -129,8 +129,8 @@ def _repaid(f: Mapping[str, Any]) -> str:
 def _borrowed(f: Mapping[str, Any]) -> str:
     added = f", and {share_count(f['shares'])} went to the loan wallet" if f["shares"] else ""
     return (
-        f"{f['lender']} lent {price(f['amountUsd6'])}. The borrower received"
-        f" {price(f['paidOutUsd6'])}{added}."
+        f"{f['lender']} lent {price(f['amountUsd6'])}. {price(f['paidOutUsd6'])} were paid out to"
+        f" {f['borrower']}{added}."
     )
 
 
@@ -146,10 +146,17 @@ def _not_the_holder(f: Mapping[str, Any]) -> str:
     return f"Only the borrower can do this: {f['holder']}."
 
 
-def not_attested(wallet: str) -> str:
+class LoanWalletNotAdmitted(ShareLoanRefused):
+    """A page offers the way to its admission."""
+
+    code = "loan-wallet-not-admitted"
+
+
+def not_attested(wallet: str, cluster_id: int | None = None, borrower: str = "ADDRESS") -> str:
     return (
-        f"Your loan wallet {wallet} is not attested as yours, or no longer. Ask your KYC provider"
-        " to admit it."
+        f"Your loan wallet {wallet}, which will hold the pledged shares, is not admitted as yours."
+        f" Ask your KYC provider to run `rackstream share-loan admit {cluster_id or 'CLUSTER'}"
+        f" --borrower {borrower}`."
     )
 
 

@@ -95,6 +95,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=cluster,
         offers=offers,
+        notices=await site.notices.of_clusters(reading, [known]),
         loans=await cache.positions(block, loans[:ROWS]),
         loan_count=len(loans),
         value=value,
@@ -173,12 +174,14 @@ async def get_post_offer(
             parse_dollars(smallest.strip() or "0", "The smallest loan"),
             parse_address(taker.strip(), "The borrower") if taker.strip() else None,
         )
-    return next_step(await lender_plans.plan_offer(await _context(request), draft))
+    return await next_step(request, await lender_plans.plan_offer(await _context(request), draft))
 
 
 @routes.wallet("/share-loan/cancel-offer")
 async def get_cancel_offer(request: Request, offer: str = "") -> Response:
-    return next_step(await lender_plans.plan_cancel(await _context(request), chosen(offer)))
+    return await next_step(
+        request, await lender_plans.plan_cancel(await _context(request), chosen(offer))
+    )
 
 
 @routes.wallet("/share-loan/borrow")
@@ -190,7 +193,9 @@ async def get_borrow(
         amount = parse_dollars(dollars, "The amount")
         units = parse_shares(shares, "The number of shares") if shares.strip() else None
     context = await _context(request)
-    return next_step(await borrower_plans.plan_borrowing(context, chosen(offer), amount, units))
+    return await next_step(
+        request, await borrower_plans.plan_borrowing(context, chosen(offer), amount, units)
+    )
 
 
 @routes.wallet("/share-loan/repay")
@@ -199,7 +204,7 @@ async def get_repay(request: Request, dollars: str = "") -> Response:
     with typed():
         amount = parse_dollars(dollars, "The amount") if dollars.strip() else None
     context, loan = await _loan(request)
-    return next_step(await borrower_plans.plan_repayment(context, loan, amount))
+    return await next_step(request, await borrower_plans.plan_repayment(context, loan, amount))
 
 
 @routes.wallet("/share-loan/set-price")
@@ -208,7 +213,7 @@ async def get_set_price(
 ) -> Response:
     with typed():
         terms = parse_price(dollars, "The price"), parse_whole(hours, "The number of hours")
-    return next_step(await borrower_plans.plan_price(*await _loan(request), *terms))
+    return await next_step(request, await borrower_plans.plan_price(*await _loan(request), *terms))
 
 
 @routes.wallet("/share-loan/buy")
@@ -225,7 +230,7 @@ async def get_buy(request: Request, shares: str = "", shown: str = "") -> Respon
             value=shown_usd6,
             limit=asked,
         )
-    return next_step(await buyer_plans.plan_purchase(context, loan, units))
+    return await next_step(request, await buyer_plans.plan_purchase(context, loan, units))
 
 
 @routes.wallet("/share-loan/{action}")
@@ -233,7 +238,7 @@ async def get_action(request: Request, action: str) -> Response:
     """A transaction that needs nothing but the loan."""
     if action not in _WITHOUT_FIELDS:
         raise NotFound("A loan has no such transaction.", value=action)
-    return next_step(await _WITHOUT_FIELDS[action](*await _loan(request)))
+    return await next_step(request, await _WITHOUT_FIELDS[action](*await _loan(request)))
 
 
 async def _context(request: Request) -> ShareLoanContext:

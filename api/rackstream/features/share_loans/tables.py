@@ -56,7 +56,7 @@ def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
 def value_table(value: ShareValue) -> Table:
     table, trade = table_of("One share", "measure", "dollars"), value.last_trade
     last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
-    table.add_row("last trade", last)
+    table.add_row("last trade of $1,000 or more", last)
     table.add_row("income of 30 days, at today’s rate", price(value.month_usd6))
     table.add_row("book value", price(value.book_usd6))
     return table

@@ -6,12 +6,14 @@ from collections import Counter
 from dataclasses import dataclass
 
 from rackstream.chain.abi import record_of
-from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
+from rackstream.chain.contracts import ZERO_ADDRESS, At, ClusterShare, DecodedEvent
+from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Attestation
+from rackstream.chain.views import Attestation, Block
 from rackstream.errors import NotFound
 from rackstream.features.shares.contract import NEVER, HoldingLimits, Order, OrderKind, OrderStatus
+from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address
 
 
@@ -149,9 +151,9 @@ async def read_pledges(platform: Platform, owner: Address) -> list[Pledge]:
     return pledges
 
 
-async def read_order(platform: Platform, order_id: int) -> Order:
+async def read_order(platform: Platform, order_id: int, block: At = "latest") -> Order:
     """Raises ContractReverted if no order has this id."""
-    found = await platform.contract("Enforcement").read("order", order_id)
+    found = await platform.contract("Enforcement").read("order", order_id, block=block)
     return record_of(
         Order,
         found,
@@ -166,3 +168,30 @@ async def read_orders(platform: Platform) -> list[Order]:
     """Every order, newest first."""
     count = await platform.contract("Enforcement").read("orderCount")
     return [await read_order(platform, order_id) for order_id in range(count, 0, -1)]
+
+
+class OpenOrderReader:
+    """Finds the legal orders against a wallet. While there are none at all, it takes one call."""
+
+    def __init__(self, platform: Platform) -> None:
+        self._platform = platform
+        self._events: FollowedEvents | None = None
+        if record := platform.deployment.find("Enforcement"):
+            contract = platform.contract("Enforcement")
+            self._events = FollowedEvents(contract, ["OrderProposed"], record.block)
+
+    async def of(self, block: Block, owner: Address) -> list[Order]:
+        """The orders that can still be executed, oldest first."""
+        orders = [
+            await read_order(self._platform, fields["orderId"], block.number)
+            for fields in (event.fields for event in await self._proposed(block))
+            if fields["order"].owner == owner and block.time < fields["order"].expiresAt
+        ]
+        return [order for order in orders if order.status < OrderStatus.EXECUTED]
+
+    @cached(BLOCKS_KEPT)
+    async def _proposed(self, block: Block) -> list[DecodedEvent]:
+        if self._events is None:
+            return []
+        count = await self._platform.contract("Enforcement").read("orderCount", block=block.number)
+        return await self._events.until(block.number) if count else []

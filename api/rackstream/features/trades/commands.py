@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 TRADES_SHOWN: Final = 20
 
+_DEFAULT_HOURS: Final = 24
+
 trade = Noun("trade", "Buy and sell shares.")
 
 
@@ -58,12 +60,17 @@ def _offer_options(function: Function) -> Function:
     for option in reversed(
         (
             cluster_argument,
-            click.option("--shares", type=SHARES, required=True, help="How many."),
-            click.option("--price", type=SixDecimals(), required=True, help="Dollars a share."),
+            click.option("--shares", type=SHARES, help="How many."),
+            click.option("--dollars", type=SixDecimals(), help="Instead: for at most this amount."),
+            click.option(
+                "--price",
+                type=SixDecimals(),
+                help="Dollars a share. With it, you post an offer that waits for a taker.",
+            ),
             click.option(
                 "--hours",
                 type=click.IntRange(1, 720),
-                default=24,
+                default=_DEFAULT_HOURS,
                 show_default=True,
                 help="How long the offer is open.",
             ),
@@ -79,15 +86,21 @@ def _offer_options(function: Function) -> Function:
 @trade.sends("sell", signer="the seller")
 @_offer_options
 async def sell(run: Run, **terms: Any) -> None:
-    """Offer to sell shares. They stay in your wallet until somebody takes the offer."""
-    await _post(run, is_sale=True, **terms)
+    """Sell shares now, to the best offers. With --price, post an offer of your own.
+
+    Offered shares stay in your wallet until somebody takes the offer.
+    """
+    await _trade(run, is_sale=True, **terms)
 
 
 @trade.sends("buy", signer="the buyer")
 @_offer_options
 async def buy(run: Run, **terms: Any) -> None:
-    """Offer to buy shares. Your dollars stay in your wallet until somebody takes the offer."""
-    await _post(run, is_sale=False, **terms)
+    """Buy shares now, from the best offers. With --price, post an offer of your own.
+
+    Offered dollars stay in your wallet until somebody takes the offer.
+    """
+    await _trade(run, is_sale=False, **terms)
 
 
 @trade.sends("take", signer="the seller or the buyer")
@@ -109,22 +122,39 @@ async def cancel(run: Run, offer: str) -> None:
     await _send(run, await _planner(run).cancel(run.address, offer))
 
 
-async def _post(
+async def _trade(
     run: Run,
     *,
     is_sale: bool,
     cluster_id: int,
-    shares: int,
-    price: int,
+    shares: int | None,
+    dollars: int | None,
+    price: int | None,
     hours: int,
     min_shares: int | None,
     taker: Address | None,
     again: bool,
 ) -> None:
+    from rackstream.features.trades.messages import describe_outcome
+    from rackstream.features.trades.orders import Order, cost_of, units_of
     from rackstream.features.trades.plans import OfferDraft
+    from rackstream.formatting import UNIT
 
-    draft = OfferDraft(cluster_id, is_sale, shares, price, hours, min_shares or 0, taker)
-    await _send(run, await _planner(run).post(run.address, draft), again)
+    if (shares is None) == (dollars is None):
+        raise click.UsageError("give either --shares or --dollars")
+    amount = shares or dollars or 0
+    if price is not None:
+        units = amount if dollars is None else amount * UNIT // (price or 1)
+        draft = OfferDraft(cluster_id, is_sale, units, price, hours, min_shares or 0, taker)
+        await _send(run, await _planner(run).post(run.address, draft), again)
+        return
+    if min_shares or taker or hours != _DEFAULT_HOURS:
+        raise click.UsageError("--hours, --min-shares and --taker are for an offer: add --price")
+    order = Order(cluster_id, not is_sale, amount, is_in_dollars=dollars is not None)
+    plan, takes = await _planner(run).order(run.address, order)
+    for event in (await run.send(plan, again=again)).events(run.platform.contract("ShareMarket")):
+        run.say(describe_outcome([event], run.address))
+    run.report(units=str(units_of(takes)), amountUsd6=cost_of(takes))
 
 
 def _planner(run: Run) -> TradePlanner:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import Reverts
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
+from rackstream.features.trades.orders import Order, Take, cost_of, units_of
 from rackstream.features.trades.reader import Quotes, short_id
 from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, Address
@@ -18,11 +19,13 @@ RETIRED: Final = "The cluster is retired: its shares are no longer traded."
 OWN_OFFER: Final = "You cannot trade with yourself."
 NOT_OPEN: Final = "This offer was taken or cancelled."
 EXPIRED: Final = "This offer has expired."
+OUT_OF_DATE: Final = "This plan is out of date. Reload the page to plan the rest."
 BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller."
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
 FAR_PERCENT: Final = 20
-"""A price that differs from the market by this much may be a typing error."""
+"""A price that differs from the market by this much may be a typing error. An order takes no
+offer that is worse by more."""
 
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
@@ -73,15 +76,64 @@ def describe_take(offer: ShareOffer, units: int) -> str:
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warnings before an offer far from the other side's best price, or from the last trade."""
-    name, best = ("best bid", quotes.bid) if offer.is_sale else ("lowest ask", quotes.ask)
-    return _far_from(offer.price_usd6, {name: best.terms.price_usd6 if best else None}, quotes)
+    """Warnings before an offer that crosses the market, or is far from the other side's price or
+    from the last trade."""
+    warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
+    best = quotes.bid if offer.is_sale else quotes.ask
+    if best and best.terms.maker != offer.maker:
+        margin = best.terms.price_usd6 - offer.price_usd6
+        if margin >= 0 if offer.is_sale else margin <= 0:
+            warnings.append(
+                f"Warning: You can {'sell' if offer.is_sale else 'buy'} now for"
+                f" {price(best.terms.price_usd6)} a share, up to {share_count(best.covered)}."
+                " Offers are not matched: yours would wait until somebody takes it."
+            )
+    return warnings
 
 
 def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warnings before taking an offer far from the best one, or from the last trade."""
-    name, best = ("lowest ask", quotes.ask) if offer.is_sale else ("best bid", quotes.bid)
-    return _far_from(offer.price_usd6, {name: best.terms.price_usd6 if best else None}, quotes)
+    """Warnings before taking an offer far from its side's price, or from the last trade."""
+    return _far_from(offer.price_usd6, _side(quotes, is_sale=offer.is_sale), quotes)
+
+
+def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]:
+    """Warnings before an order that is not filled, or whose worst price is far from the market's.
+    A single bidder can set its own side's price, so a sale is also compared with the ask."""
+    prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
+    warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
+    return [*warnings, *([f"Warning: {_unfilled(order, takes)}"] if order.rest(takes) else [])]
+
+
+def describe_order(order: Order, takes: Sequence[Take]) -> str:
+    """The total of an order's trades."""
+    if not takes:
+        return f"No offer to {'sell' if order.is_purchase else 'buy'} fits this order now."
+    units, usd6 = units_of(takes), cost_of(takes)
+    return (
+        f"In all you {'buy' if order.is_purchase else 'sell'} {share_count(units)} for"
+        f" {price(usd6)}, at an average of {price((usd6 * UNIT + units // 2) // units)} a share."
+    )
+
+
+def describe_quote(order: Order, takes: Sequence[Take]) -> str:
+    """The total of an order while it is typed."""
+    text = describe_order(order, takes)
+    return f"{text} {_unfilled(order, takes)}" if takes and order.rest(takes) else text
+
+
+def _unfilled(order: Order, takes: Sequence[Take]) -> str:
+    rest = (price if order.is_in_dollars else share_count)(order.rest(takes))
+    return f"This leaves {rest} of your order, for which there is no offer near the market’s price."
+
+
+def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
+    """A side's price. In a thin market, its best offer is still good for a warning."""
+    name, usd6, best = (
+        ("lowest ask", quotes.ask_usd6, quotes.ask)
+        if is_sale
+        else ("best bid", quotes.bid_usd6, quotes.bid)
+    )
+    return {name: usd6 or (best.terms.price_usd6 if best else None)}
 
 
 def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[str]:

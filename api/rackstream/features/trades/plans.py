@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import astuple, dataclass, replace
 from typing import Final, Protocol, TypeVar
@@ -25,8 +25,10 @@ from rackstream.features.offerings.delivery_risks import read_share_warnings
 from rackstream.features.trades import messages as words
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.features.trades.messages import TradeRefused, share_count
+from rackstream.features.trades.orders import Order, Take, cost_of, units_of
 from rackstream.features.trades.reader import (
     ID_DIGITS,
+    CoveredOffer,
     PostedShareOffer,
     Quotes,
     ShareOfferReader,
@@ -34,11 +36,14 @@ from rackstream.features.trades.reader import (
     covered_shares,
     short_id,
 )
-from rackstream.formatting import price, shares
+from rackstream.formatting import price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
 
 DEFAULT_HOURS: Final = 24
 MAX_HOURS: Final = 720
+
+REPEAT_SECONDS: Final = EPOCH_SECONDS
+"""An order within this time of a like trade may repeat one that was interrupted."""
 
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
@@ -104,7 +109,13 @@ class TradePlanner:
         approval = await self._approval(maker, offer, offer.shares, share, now)
         warnings = words.warn_maker(offer, await self._quotes(offer.cluster_id, now))
         warnings += await read_share_warnings(self._platform, offer.cluster_id, not offer.is_sale)
-        return Plan.of(approval, action, terms=warnings, done_before=next(same, None))
+        return Plan.of(
+            approval,
+            action,
+            terms=warnings,
+            done_before=next(same, None),
+            invests_in=[offer.cluster_id],
+        )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
         """Trade `units` of an offer; if None, all that is left."""
@@ -128,7 +139,100 @@ class TradePlanner:
             await self._simulate(action, taker)
         warnings = words.warn_taker(terms, await self._quotes(terms.cluster_id, now))
         warnings += await read_share_warnings(self._platform, terms.cluster_id, terms.is_sale)
-        return Plan.of(approval, action, terms=warnings, done_before=done_before)
+        return Plan.of(
+            approval, action, terms=warnings, done_before=done_before, invests_in=[terms.cluster_id]
+        )
+
+    async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
+        """Buy or sell at once, over the best offers. The plan ends in the trades returned."""
+        cluster_id, in_words = order.cluster_id, price if order.is_in_dollars else share_count
+        require_ranges(TradeRefused, ("amount", order.amount, 1, UINT64_MAX, in_words))
+        share, now = await self._traded_share(cluster_id), await self._platform.now()
+        book, quotes = await self._book(), await self._quotes(cluster_id, now)
+        refusals: list[TradeRefused] = []
+
+        async def accepts(take: Take, earlier: Sequence[Take]) -> bool:
+            offer = book.offers[take.offer.id]
+            funds = await self._offers.makers_funds(offer.terms, NEXT_BLOCK)
+            check = TradeCheck(self._platform, share, offer, taker, funds, is_later=bool(earlier))
+            try:
+                await check.require_possible(take.units, now)
+            except TradeRefused as refusal:
+                refusals.extend(() if earlier else [refusal])
+                return False
+            return True
+
+        offers = self._offers.best_offers(
+            book.open_offers(now, cluster_id), NEXT_BLOCK, is_sale=order.is_purchase, taker=taker
+        )
+        takes = await order.fill(near_market(offers, order, quotes), accepts)
+        if refusals and order.rest(takes):
+            raise refusals[0]
+        if not takes:
+            raise TradeRefused(words.describe_order(order, takes), value=order.amount)
+        terms = [
+            *await read_share_warnings(self._platform, cluster_id, order.is_purchase),
+            *words.warn_order(order, takes, quotes),
+            *(f"A better offer is left out. {refusal.message}" for refusal in refusals[:1]),
+            words.describe_order(order, takes),
+        ]
+        done_before = await self._ordered_before(book, taker, order, now)
+        steps = await self.steps(taker, takes)
+        return Plan(steps, terms, done_before=done_before, invests_in=[cluster_id]), takes
+
+    async def still_open(self, units: Mapping[bytes, int]) -> list[Take]:
+        """The trades that a page has shown, given as `units` by offer. Raises TradeRefused unless
+        all can still be made, and are sales of one cluster or purchases."""
+        book, now = await self._book(), await self._platform.now()
+        posted = [book.offers[key] for key in units if key in book.offers]
+        found = await self._offers.covered([one for one in posted if one.is_open(now)], NEXT_BLOCK)
+        takes = [Take(offer, units[offer.id]) for offer in found]
+        sides = {take.offer.terms.is_sale or -take.offer.terms.cluster_id for take in takes}
+        covered = [take for take in takes if 0 < take.units <= take.offer.covered]
+        if len(covered) < len(units) or len(sides) != 1:
+            raise TradeRefused(words.OUT_OF_DATE)
+        return takes
+
+    async def steps(self, taker: Address, takes: Sequence[Take], tag: bytes = b"") -> list[Step]:
+        """The approval, if one is needed, and the trades. The contract ignores their `tag`."""
+        first, units, cost = takes[0].offer.terms, units_of(takes), cost_of(takes)
+        if first.is_sale:
+            if cost > (held := await self._coin.balance_of(taker)):
+                text = f"The purchase costs {price(cost)}, and you have {price(held)}."
+                raise TradeRefused(text, value=cost, limit=held)
+            approval = await self._dollar_approval(taker, cost)
+        else:
+            share = await self._traded_share(first.cluster_id)
+            if units > (held := await share.read("availableBalanceOf", taker)):
+                text = f"The sale needs {share_count(units)}, and you can sell {shares(held)}."
+                raise TradeRefused(text, value=units, limit=held)
+            approval = await self._approval(taker, first, units, share, await self._platform.now())
+        trades = (
+            Step(
+                self.market.address,
+                self.market.encode("take", astuple(take.offer.terms), take.units) + tag,
+                words.describe_take(take.offer.terms, take.units),
+            )
+            for take in takes
+        )
+        return [*([approval] if approval else []), *trades]
+
+    async def _ordered_before(
+        self, book: TradeBook, taker: Address, order: Order, now: int
+    ) -> str | None:
+        recent = [
+            trade
+            for cluster_id, trade in await self._offers.trades_of(book, taker)
+            if (cluster_id, trade.buyer == taker) == (order.cluster_id, order.is_purchase)
+            and now - trade.time < REPEAT_SECONDS
+        ]
+        if not recent:
+            return None
+        units, usd6 = sum(one.shares for one in recent), sum(one.amount_usd6 for one in recent)
+        return (
+            f"You have already {'bought' if order.is_purchase else 'sold'} {share_count(units)} of"
+            f" this cluster for {price(usd6)} since {utc(recent[0].time)}."
+        )
 
     async def cancel(self, maker: Address, offer_id: str) -> Plan:
         """Withdraw what is left of an offer."""
@@ -160,12 +264,12 @@ class TradePlanner:
         self, account: Address, offer: ShareOffer, units: int, share: ClusterShare, now: int
     ) -> Step | None:
         if offer.is_sale != (account == offer.maker):
-            return await self.dollar_approval(account, offer.quote_usd6(units))
+            return await self._dollar_approval(account, offer.quote_usd6(units))
         sales = await self._open_offers(account, now, is_sale=True)
         offered = sum(other.left for other in sales if other.terms.cluster_id == offer.cluster_id)
         return await self._allow(account, share, units, offered, share_count)
 
-    async def dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
+    async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
         """The step that lets the market move this amount; None if it can already."""
         bids = await self._open_offers(buyer, await self._platform.now(), is_sale=False)
         offered = sum(bid.terms.quote_usd6(bid.left) for bid in bids)
@@ -235,6 +339,20 @@ class TradePlanner:
             raise TradeRefused(explain(refusal).sentence, value=sender) from refusal
 
 
+async def near_market(
+    offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
+) -> AsyncIterator[CoveredOffer]:
+    """The best offers, until one is over FAR_PERCENT worse than their side's price, or in a thin
+    market than the first. An order for one offer has no such limit."""
+    market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
+    async for offer in offers:
+        market = market or offer.terms.price_usd6
+        worse = (offer.terms.price_usd6 - market) * (1 if order.is_purchase else -1)
+        if 100 * worse > words.FAR_PERCENT * market and not order.offer_id:
+            return
+        yield offer
+
+
 def _check_draft(draft: OfferDraft) -> None:
     require_ranges(
         TradeRefused,
@@ -246,7 +364,10 @@ def _check_draft(draft: OfferDraft) -> None:
 
 
 class TradeCheck:
-    """Checks one account's trade with one offer. For `makers_funds` see ShareOfferReader."""
+    """Checks one account's trade with one offer. For `makers_funds` see ShareOfferReader.
+
+    A trade that `is_later` than others of its order need not reach the taker's least holding alone.
+    """
 
     def __init__(
         self,
@@ -255,7 +376,10 @@ class TradeCheck:
         offer: PostedShareOffer,
         taker: Address,
         makers_funds: int,
+        *,
+        is_later: bool = False,
     ) -> None:
+        self._is_later = is_later
         self._desk = platform.get(HolderDesk)
         self._rules = platform.identity
         self._coin = platform.stablecoin
@@ -287,6 +411,8 @@ class TradeCheck:
     async def _obstacle(self, units: int) -> str | None:
         terms, left = self._offer.terms, self._offer.left
         cost, smallest = terms.quote_usd6(units), min(terms.min_shares, left)
+        if not units:
+            return "The number of shares must be more than 0."
         if units > left:
             return f"The offer has {share_count(left)} left."
         if units < smallest:
@@ -294,7 +420,9 @@ class TradeCheck:
         if not cost:
             return f"The price of {share_count(units)} comes to zero."
         transfer = terms.cluster_id, self._seller, self._buyer, units
-        if rule := await self._desk.read("whyNot", *transfer, block=NEXT_BLOCK):
+        rule = await self._desk.read("whyNot", *transfer, block=NEXT_BLOCK)
+        is_takers = ("receiver" if terms.is_sale else "sender") in rule
+        if rule and not (self._is_later and is_takers and "least holding" in rule):
             return words.describe_rule(rule)
         if cost > (held := await self._coin.balance_of(self._buyer)):
             return f"The trade costs {price(cost)}, and the buyer has {price(held)}."

@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from rackstream.chain.abi import record_of
-from rackstream.chain.contracts import At, ClusterShare, DecodedEvent
+from rackstream.chain.contracts import ZERO_ADDRESS, At, ClusterShare, DecodedEvent
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
+from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
+from rackstream.formatting import UNIT
 from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 ID_DIGITS: Final = 20
 """People name an offer by these hex digits of its id. Fewer would let a stranger search for another
 offer with the same ones."""
+
+REAL_USD6: Final = 1_000 * UNIT
+"""A price counts only if this amount can be traded at it, so that small offers move no figure."""
+
+_MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
+"""An offer whose smallest trade is larger sets no price: its maker can count on no taker."""
 
 _PARALLEL: Final = 32
 
@@ -70,20 +77,31 @@ class ShareTrade:
 
 @dataclass(frozen=True, slots=True)
 class Quotes:
-    """A cluster's best prices that are covered and open to anyone, and its last trade's price."""
+    """A cluster's best offers that are covered and open to anyone, and its prices.
+
+    Attributes:
+        ask_usd6, bid_usd6: The worst price in the best offers that together reach REAL_USD6.
+        last_usd6: Of the last trade of that size. Two friends can still set it.
+    """
 
     ask: CoveredOffer | None
     bid: CoveredOffer | None
+    ask_usd6: int | None
+    bid_usd6: int | None
     last_usd6: int | None
 
 
 @dataclass(frozen=True, slots=True)
 class TradeBook:
-    """All offers, oldest first. By cluster: the offers that may be open, and trades by number."""
+    """All offers, oldest first. By cluster: the offers that may be open, trades by number, and the
+    number of the last trade of REAL_USD6 or more. By account: the cluster and number of its trades.
+    """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
     standing: Groups[int, bytes, PostedShareOffer] = field(default_factory=Groups)
     trades: Groups[int, int, DecodedEvent] = field(default_factory=Groups)
+    last_real: dict[int, int] = field(default_factory=dict)
+    parties: Groups[Address, tuple[ClusterId, int], None] = field(default_factory=Groups)
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> list[PostedShareOffer]:
         """The open offers of one cluster, or of all."""
@@ -101,7 +119,13 @@ class TradeBook:
 
     def after(self, events: Iterable[DecodedEvent], now: int) -> TradeBook:
         """The book after further events, the last of which happened at the second `now`."""
-        book = TradeBook(dict(self.offers), Groups(self.standing), Groups(self.trades))
+        book = TradeBook(
+            dict(self.offers),
+            Groups(self.standing),
+            Groups(self.trades),
+            dict(self.last_real),
+            Groups(self.parties),
+        )
         for cluster_id in {book._apply(event) for event in events}:
             standing = book.standing.edit(cluster_id)
             for offer in [offer for offer in standing.values() if not offer.is_open(now)]:
@@ -116,8 +140,13 @@ class TradeBook:
             offer = PostedShareOffer(offer_id, terms, terms.shares)
         elif event.name == "Traded":
             offer = replace(self.offers[offer_id], left=event.fields["sharesLeft"])
-            trades = self.trades.edit(offer.terms.cluster_id)
-            trades[len(trades) + 1] = event
+            cluster_id = offer.terms.cluster_id
+            number = len(self.trades.of(cluster_id)) + 1
+            self.trades.edit(cluster_id)[number] = event
+            if event.fields["amountUsd6"] >= REAL_USD6:
+                self.last_real[cluster_id] = number
+            for party in (event.fields["seller"], event.fields["buyer"]):
+                self.parties.edit(party)[cluster_id, number] = None
         else:
             offer = replace(self.offers[offer_id], is_cancelled=True)
         self.offers[offer_id] = self.standing.edit(offer.terms.cluster_id)[offer_id] = offer
@@ -150,27 +179,60 @@ class ShareOfferReader:
     async def history(self, block: int) -> TradeBook:
         return TradeBook() if self._books is None else await self._books.at(block)
 
+    async def best_offers(
+        self,
+        offers: Iterable[PostedShareOffer],
+        block: At,
+        *,
+        is_sale: bool,
+        taker: Address | None = None,
+    ) -> AsyncIterator[CoveredOffer]:
+        """One cluster's open sales or purchases that `taker`, or else anyone, can take, the best
+        first. A maker's funds count once, and are read only as far as the caller goes."""
+        side = [
+            offer
+            for offer in offers
+            if offer.terms.is_sale == is_sale
+            and offer.terms.maker != taker
+            and offer.terms.reserved_for in (None, taker)
+        ]
+        funds: dict[Address, int] = {}
+        for offer in sorted(side, key=lambda offer: offer.terms.price_usd6, reverse=not is_sale):
+            terms = offer.terms
+            if terms.maker not in funds:
+                funds[terms.maker] = await self.makers_funds(terms, block)
+            if covered := covered_shares(offer, funds[terms.maker]):
+                funds[terms.maker] -= covered if is_sale else terms.quote_usd6(covered)
+                yield CoveredOffer(offer.id, terms, offer.left, covered)
+
     async def quotes(self, book: TradeBook, cluster_id: int, now: int, block: At) -> Quotes:
-        """Asks for the funds of makers only until it has found the best offers."""
-        public = [o for o in book.open_offers(now, cluster_id) if o.terms.reserved_for is None]
+        offers = book.open_offers(now, cluster_id)
 
-        async def best(is_sale: bool) -> CoveredOffer | None:
-            offers = [offer for offer in public if offer.terms.is_sale == is_sale]
-            offers.sort(key=lambda offer: offer.terms.price_usd6, reverse=not is_sale)
-            funds: dict[Address, int] = {}
-            for offer in offers:
-                maker = offer.terms.maker
-                if maker not in funds:
-                    funds[maker] = await self.makers_funds(offer.terms, block)
-                if covered := covered_shares(offer, funds[maker]):
-                    return CoveredOffer(offer.id, offer.terms, offer.left, covered)
-            return None
+        async def quote(is_sale: bool) -> tuple[CoveredOffer | None, int | None]:
+            best, depth = None, 0
+            async for offer in self.best_offers(offers, block, is_sale=is_sale):
+                best = best or offer
+                if await self._sets_prices(offer, block):
+                    depth += offer.terms.quote_usd6(offer.covered)
+                if depth >= REAL_USD6:
+                    return best, offer.terms.price_usd6
+            return best, None
 
-        ask, bid = await asyncio.gather(best(True), best(False))
-        trades = book.trades.of(cluster_id)
-        return Quotes(ask, bid, trades[len(trades)].fields["priceUsd6PerShare"] if trades else None)
+        (ask, ask_usd6), (bid, bid_usd6) = await asyncio.gather(quote(True), quote(False))
+        last = book.trades.of(cluster_id).get(book.last_real.get(cluster_id, 0))
+        last_usd6 = last.fields["priceUsd6PerShare"] if last else None
+        return Quotes(ask, bid, ask_usd6, bid_usd6, last_usd6)
 
-    async def covered(self, offers: Sequence[PostedShareOffer], block: int) -> list[CoveredOffer]:
+    async def _sets_prices(self, offer: CoveredOffer, block: At) -> bool:
+        """Whether an ordinary investor can take the offer's smallest trade."""
+        platform, terms = self._platform, offer.terms
+        if not (smallest := min(terms.min_shares, offer.left)):
+            return True
+        share = (await platform.registry.cluster(terms.cluster_id, block=block)).share
+        limit = (await platform.identity.read("limitsOf", share, block=block)).maxHolding
+        return terms.quote_usd6(smallest) <= _MAX_SMALLEST_USD6 and not 0 < limit < smallest
+
+    async def covered(self, offers: Sequence[PostedShareOffer], block: At) -> list[CoveredOffer]:
         """Open offers by cluster: sales, then purchases. The best price comes first, and offers
         that are not covered come last.
         """
@@ -194,19 +256,21 @@ class ShareOfferReader:
         cluster = await platform.registry.cluster(offer.cluster_id, block=block)
         if cluster.share is None or cluster.status is ClusterStatus.RETIRED:
             return 0
-        token, balance, permission = (
-            (ClusterShare(platform.client, cluster.share), "availableBalanceOf", "canSend")
+        share = ClusterShare(platform.client, cluster.share)
+        # The rules for the maker alone: a seller's lock-up, a buyer's admission and country.
+        token, balance, parties = (
+            (share, "availableBalanceOf", (maker, ZERO_ADDRESS))
             if offer.is_sale
-            else (platform.stablecoin, "balanceOf", "canReceive")
+            else (platform.stablecoin, "balanceOf", (ZERO_ADDRESS, maker))
         )
-        held, approved, is_permitted = await asyncio.gather(
+        held, approved, (refusal, _) = await asyncio.gather(
             token.read(balance, maker, block=block),
             token.read(
                 "allowance", maker, platform.deployment.address_of(ShareMarket.ABI), block=block
             ),
-            platform.identity.read(permission, maker, block=block),
+            platform.identity.read_all("refusalOf", share.address, *parties, 0, 0, 0, block=block),
         )
-        return int(min(held, approved)) if is_permitted else 0
+        return int(min(held, approved)) if refusal == HoldingRefusal.NONE else 0
 
     async def trades(
         self, cluster_id: int, block: int, limit: int | None = None, before: int | None = None
@@ -225,16 +289,20 @@ class ShareOfferReader:
             for number in range(newest, 0, -1)[:limit]
         ]
 
-    async def purchases(self, buyer: Address, block: int) -> list[tuple[ClusterId, ShareTrade]]:
-        """An account's purchases with their clusters, oldest first."""
-        events, counts, found = self._events, Counter[ClusterId](), []
-        for event in await events.until(block) if events else ():
-            if events and event.name == "Traded":
-                counts[cluster_id := event.fields["clusterId"]] += 1
-                if event.fields["buyer"] == buyer:
-                    trade = _trade(counts[cluster_id], event, await events.time_of(event))
-                    found.append((cluster_id, trade))
-        return found
+    async def trades_of(
+        self, book: TradeBook, account: Address
+    ) -> list[tuple[ClusterId, ShareTrade]]:
+        """An account's purchases and sales with their clusters, oldest first."""
+        return [
+            (cluster_id, (await self.trades_in(book, cluster_id, 1, number + 1))[0])
+            for cluster_id, number in book.parties.of(account)
+        ]
+
+    async def last_real_trade(self, cluster_id: int, block: int) -> ShareTrade | None:
+        """The newest trade of REAL_USD6 or more."""
+        book = await self.history(block)
+        before = book.last_real.get(cluster_id, 0) + 1
+        return next(iter(await self.trades_in(book, cluster_id, 1, before)), None)
 
 
 def covered_shares(offer: PostedShareOffer, funds: int) -> int:
@@ -285,6 +353,13 @@ class TradeCache:
         return await self.reader.quotes(
             await self.book(block), cluster_id, block.time, block.number
         )
+
+    async def best_offers(
+        self, block: Block, cluster_id: int, *, is_sale: bool, taker: Address | None = None
+    ) -> AsyncIterator[CoveredOffer]:
+        """As `ShareOfferReader.best_offers`."""
+        offers = (await self.book(block)).open_offers(block.time, cluster_id)
+        return self.reader.best_offers(offers, block.number, is_sale=is_sale, taker=taker)
 
     async def trades(
         self, block: Block, cluster_id: int, limit: int, before: int | None = None

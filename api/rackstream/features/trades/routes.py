@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, Literal
 
 from fastapi import Request, Response
 
+from rackstream.chain.plan import Plan
+from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address
-from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, ClusterReading
 from rackstream.features.offerings.reader.offerings import OfferingCache
-from rackstream.features.trades.messages import share_count
-from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft, TradePlanner
+from rackstream.features.trades.messages import TradeRefused, describe_quote, share_count
+from rackstream.features.trades.orders import Order, Take
+from rackstream.features.trades.plans import DEFAULT_HOURS, OfferDraft, TradePlanner, near_market
 from rackstream.features.trades.reader import TradeCache
 from rackstream.features.trades.schemas import (
     ShareOffersAnswer,
@@ -21,16 +28,93 @@ from rackstream.features.trades.schemas import (
     listed_trade,
     yield_answer,
 )
-from rackstream.features.trades.yields import priced_cluster
+from rackstream.features.trades.yields import PricedCluster, read_prices
+from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.api import AfterQuery, BeforeQuery, ClusterIdPath, LimitQuery, answer
-from rackstream.kit.web.fields import parse_price, parse_shares
+from rackstream.kit.web.fields import parse_dollars, parse_price, parse_shares
 from rackstream.kit.web.routes import Routes
-from rackstream.kit.web.site import site_of
-from rackstream.kit.web.wallet import chosen, next_step, parse_clusters, typed
+from rackstream.kit.web.site import Site, since_block, site_of
+from rackstream.kit.web.wallet import chosen, next_step, parse_clusters, typed, wallet_answer
 from rackstream.schemas import answer_block
-from rackstream.types import UINT32_MAX
+from rackstream.types import UINT32_MAX, ClusterId
 
-routes: Final = Routes(Path(__file__).parent, "market", {"share_count": share_count})
+_TAKE: Final = re.compile(r"([0-9a-f]{64}):([0-9]{1,20})")
+
+
+def written_takes(takes: Iterable[Take]) -> str:
+    """Trades that a page has shown, for it to send back."""
+    return ",".join(f"{take.offer.id.hex()}:{take.units}" for take in takes)
+
+
+def parse_takes(text: str) -> dict[bytes, int]:
+    """The units by offer."""
+    return {bytes.fromhex(offer): int(units) for offer, units in _TAKE.findall(text)}
+
+
+async def priced_clusters(
+    site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
+) -> list[PricedCluster]:
+    """`read_prices` with a site's readers."""
+    return await read_prices(site.get(TradeCache), site.find(IndexQueries), reading, clusters)
+
+
+async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:
+    """As `priced_clusters`. The cluster and its quotes are read at the same time."""
+    cluster, _ = await asyncio.gather(
+        reading.cluster(cluster_id), site.get(TradeCache).quotes(reading.block, cluster_id)
+    )
+    return (await priced_clusters(site, reading, [cluster]))[0]
+
+
+routes: Final = Routes(
+    Path(__file__).parent, "market", {"share_count": share_count, "takes": written_takes}
+)
+
+
+@routes.wallet("/order")
+async def get_order(request: Request, address: str, takes: str = "") -> Response:
+    """The next transaction of an order. Its first answer fixes the `takes`, so that later steps
+    make only the trades that were reviewed."""
+    taker, planner = parse_address(address, "address"), _planner(request)
+    if takes:
+        left = await planner.still_open(parse_takes(takes))
+        plan = Plan(await planner.steps(taker, left))
+    else:
+        plan, left = await planner.order(taker, _order(request))
+    await simulate(site_of(request).platform, plan.steps, taker)
+    left = left if plan.steps[0].is_approval else left[1:]
+    return await next_step(request, plan, **({"takes": written_takes(left)} if left else {}))
+
+
+@routes.wallet("/quote")
+async def get_quote(request: Request, address: str) -> Response:
+    """The total of an order, while it is typed. It does not check the holding rules."""
+    site, order = site_of(request), _order(request)
+    reading, trades = await site.get(ChainReader).since(since_block(request)), site.get(TradeCache)
+    cluster_id, taker = reading.known(order.cluster_id), parse_address(address, "address")
+    quotes = await trades.quotes(reading.block, cluster_id)
+    offers = await trades.best_offers(
+        reading.block, cluster_id, is_sale=order.is_purchase, taker=taker
+    )
+    takes = await order.fill(near_market(offers, order, quotes))
+    return wallet_answer(text=describe_quote(order, takes))
+
+
+def _order(request: Request) -> Order:
+    """The ticket's fields. An amount that names its unit, such as "$500", overrides `unit`."""
+    field = defaultdict(str, request.query_params)
+    amount = field["amount"]
+    is_in_dollars = "$" in amount or (field["unit"] == "dollars" and "share" not in amount)
+    if field["side"] not in ("buy", "sell"):
+        raise TradeRefused("Choose whether to buy or to sell.", value=field["side"])
+    with typed():
+        return Order(
+            parse_clusters(field["clusters"])[0],
+            field["side"] == "buy",
+            (parse_dollars if is_in_dollars else parse_shares)(amount, "The amount"),
+            is_in_dollars,
+            field["offer"],
+        )
 
 
 @routes.wallet("/post-offer")
@@ -57,23 +141,14 @@ async def get_post_offer(
             parse_shares(smallest.strip() or "0", "The smallest trade"),
             parse_address(taker.strip(), "The other party") if taker.strip() else None,
         )
-    return next_step(await _planner(request).post(maker, draft))
-
-
-@routes.wallet("/take-offer")
-async def get_take_offer(request: Request, address: str, shares: str, offer: str = "") -> Response:
-    """The transaction that takes an offer, or the approval that it needs first."""
-    taker = parse_address(address, "address")
-    with typed():
-        units = parse_shares(shares, "The number of shares")
-    return next_step(await _planner(request).take(taker, chosen(offer), units))
+    return await next_step(request, await _planner(request).post(maker, draft))
 
 
 @routes.wallet("/cancel-offer")
 async def get_cancel_offer(request: Request, address: str, offer: str = "") -> Response:
     """The transaction that cancels an offer."""
     maker = parse_address(address, "address")
-    return next_step(await _planner(request).cancel(maker, chosen(offer)))
+    return await next_step(request, await _planner(request).cancel(maker, chosen(offer)))
 
 
 @routes.api("/v1/clusters/{id}/offers", ShareOffersAnswer, "Open offers", 404)

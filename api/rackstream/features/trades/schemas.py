@@ -77,22 +77,21 @@ class MeasuredYield(Model):
 class YieldAnswer(Model):
     block: AnswerBlock
     cluster_id: int
-    ask_usd6: BigInteger | None = Field(description="The lowest price that anyone can buy at.")
-    bid_usd6: BigInteger | None = Field(description="The highest price that anyone can sell at.")
-    price_usd6: BigInteger | None = Field(description="`askUsd6`, or else the last trade's price.")
+    ask_usd6: BigInteger | None = Field(description="The price at which anyone can buy $1,000.")
+    bid_usd6: BigInteger | None = Field(description="The price at which anyone can sell $1,000.")
+    price_usd6: BigInteger | None = Field(description="The price of the yield: `askUsd6`.")
     measured: MeasuredYield | None = Field(
         description="Null without a price, in the first hour, and unless the cluster operates."
     )
 
 
 def yield_answer(block: Block, priced: PricedCluster) -> YieldAnswer:
-    ask, bid, found = priced.quotes.ask, priced.quotes.bid, priced.share_yield
+    found = priced.share_yield
     return YieldAnswer.from_record(
         priced,
+        priced.quotes,
         block=answer_block(block),
         cluster_id=priced.cluster.reading.id,
-        ask_usd6=ask.terms.price_usd6 if ask else None,
-        bid_usd6=bid.terms.price_usd6 if bid else None,
         measured=found
         and MeasuredYield.from_record(
             found, since=found.until - found.seconds, yield_bps=found.bps

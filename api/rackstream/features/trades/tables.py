@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from rich.table import Table
 
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
-from rackstream.formatting import price, shares, utc
+from rackstream.features.trades.yields import PricedCluster
+from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.types import BPS
 
 
 def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
@@ -44,3 +46,16 @@ def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
         amounts = shares(trade.shares), price(trade.price_usd6), price(trade.amount_usd6)
         table.add_row(utc(trade.time), f"{trade.seller}\n{trade.buyer}", *amounts)
     return table
+
+
+def price_cells(priced: PricedCluster) -> tuple[str, str]:
+    """A share's price and its yield. Without an index, the yield is that since going live."""
+    usd6, found = priced.price_usd6, priced.share_yield
+    if found is None:
+        return price(usd6) if usd6 else "–", "–"
+    notes = [f"{counted(found.seconds // SECONDS_A_DAY, 'day')} measured"]
+    if (after := found.after_write_off_bps) is not None:
+        notes.insert(0, f"{'-' if after < 0 else ''}{percent(abs(after), BPS)} after write-off")
+    return price(found.price_usd6), "\n".join(
+        [percent(found.bps, BPS), *(f"[dim]{note}[/dim]" for note in notes)]
+    )

@@ -2,7 +2,8 @@
 
 1. The income is what the waterfall assigned to the holders in the last 30 days. For a younger
    cluster, and without the index, the period begins when the cluster went live.
-2. The price is the lowest ask. Without one it is that of the last trade.
+2. The price is that at which $1,000 can be bought. Without such offers there is no price and no
+   yield: a past trade can be staged for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.
 4. The write-off spreads the whole price over the rest of the hardware's life. It counts neither
    the reserve nor a resale.
@@ -22,11 +23,10 @@ from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReadi
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.trades.reader import Quotes, TradeCache
 from rackstream.formatting import SECONDS_A_DAY, UNIT
-from rackstream.index.queries import IndexQueries
 from rackstream.types import BPS, EPOCH_SECONDS, ClusterId
 
 if TYPE_CHECKING:
-    from rackstream.kit.web.site import Site
+    from rackstream.index.queries import IndexQueries
 
 PERIOD_SECONDS: Final = 30 * SECONDS_A_DAY
 YEAR_SECONDS: Final = 365 * SECONDS_A_DAY
@@ -79,7 +79,7 @@ class PricedCluster:
 
     @property
     def price_usd6(self) -> int | None:
-        return self.quotes.ask.terms.price_usd6 if self.quotes.ask else self.quotes.last_usd6
+        return self.quotes.ask_usd6
 
     @property
     def share_yield(self) -> ShareYield | None:
@@ -101,28 +101,23 @@ class PricedCluster:
         )
 
 
-async def priced_clusters(
-    site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
+async def read_prices(
+    trades: TradeCache,
+    index: IndexQueries | None,
+    reading: BlockReader,
+    clusters: Sequence[ClusterReading],
 ) -> list[PricedCluster]:
     """Raises the errors of `ChainClient.request`."""
-    trades, now = site.get(TradeCache), reading.block.time
+    now = reading.block.time
     old = [cluster.id for cluster in clusters if _age(cluster, now) > PERIOD_SECONDS]
     earlier, quotes = await asyncio.gather(
-        _assigned_before(site.find(IndexQueries), old, now - PERIOD_SECONDS),
+        _assigned_before(index, old, now - PERIOD_SECONDS),
         asyncio.gather(*(trades.quotes(reading.block, cluster.id) for cluster in clusters)),
     )
     return [
         PricedCluster(ClusterPage(cluster, now), quoted, earlier.get(cluster.id))
         for cluster, quoted in zip(clusters, quotes, strict=True)
     ]
-
-
-async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:
-    """As `priced_clusters`. The cluster and its quotes are read at the same time."""
-    cluster, _ = await asyncio.gather(
-        reading.cluster(cluster_id), site.get(TradeCache).quotes(reading.block, cluster_id)
-    )
-    return (await priced_clusters(site, reading, [cluster]))[0]
 
 
 def _age(cluster: ClusterReading, now: int) -> int:

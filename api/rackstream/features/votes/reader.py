@@ -25,7 +25,7 @@ from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCall, PendingCallReader
 from rackstream.features.votes.decisions import Decision, DecisionReader
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.kit.caches import cached, in_time
+from rackstream.kit.caches import cached
 from rackstream.types import BPS, Address, ClusterId
 
 QUORUM_BPS: Final = 2_000
@@ -45,7 +45,6 @@ _OPEN: Final = (ProposalState.PENDING, ProposalState.ACTIVE, ProposalState.SUCCE
 _CONFLICTED: Final = (Exclusion.SPONSOR, Exclusion.OPERATOR, Exclusion.RELATED)
 _REMINDER_SECONDS: Final = 30 * SECONDS_A_DAY
 _PARALLEL_CALLS: Final = 8
-_PATIENCE_SECONDS: Final = 5
 
 
 class NoVote(NotFound):
@@ -168,6 +167,15 @@ class WaitingVote:
         return not self.votes
 
 
+@dataclass(frozen=True, slots=True)
+class Voter:
+    """An account's delegate, and the ids of the running votes in which it has voted."""
+
+    account: Address
+    delegate: Address | None
+    voted: Sequence[int]
+
+
 Waiting = WaitingVote | DueObjection
 
 
@@ -240,14 +248,6 @@ class VoteReader:
 
         found = await map_concurrently(waiting_in, list(cluster_ids), _PARALLEL_CALLS)
         return sorted((vote for waiting in found for vote in waiting), key=_deadline)
-
-    async def waiting_in_time(
-        self, account: Address, cluster_ids: Iterable[ClusterId], block: Block
-    ) -> list[Waiting] | None:
-        """As `waiting_for`; None if the votes cannot be read in time."""
-        return await in_time(
-            "votes", self.waiting_for(account, cluster_ids, block), _PATIENCE_SECONDS
-        )
 
     async def _read_proposal(self, seat: Seat, created: DecodedEvent, block: Block) -> Proposal:
         governor, fields, at = seat.governor, created.fields, block.number
@@ -332,6 +332,18 @@ async def _waiting_for(account: Address, votes: Votes, block: Block) -> list[Wai
             if weight and not await governor.read("hasVoted", proposal.id, account, block=at):
                 waiting.append(WaitingVote(seat.cluster_id, proposal, weight))
     return waiting
+
+
+async def read_voter(votes: Votes, account: Address, block: int) -> Voter:
+    seat = votes.seat
+    delegate = await seat.share.read("delegates", account, block=block)
+    voted = [
+        proposal.id
+        for proposal in votes.proposals
+        if proposal.state is ProposalState.ACTIVE
+        and await seat.governor.read("hasVoted", proposal.id, account, block=block)
+    ]
+    return Voter(account, None if delegate == ZERO_ADDRESS else delegate, voted)
 
 
 async def read_votes(platform: Platform, cluster_id: int) -> tuple[Votes, Block]:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
+from typing import Annotated, Final
 
-from fastapi import Request, Response
+from fastapi import Query, Request, Response
 
 from rackstream.chain import roles
 from rackstream.chain.contracts import ZERO_ADDRESS
@@ -21,7 +21,7 @@ from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.vehicles import find_call
 from rackstream.features.platform.reader import members_of
 from rackstream.features.votes import messages, plans
-from rackstream.features.votes.reader import VoteReader
+from rackstream.features.votes.reader import VoteReader, read_voter
 from rackstream.features.votes.schemas import (
     DueVotesAnswer,
     VotesAnswer,
@@ -47,19 +47,26 @@ routes: Final = Routes(
 
 
 @routes.page("/cluster/{cluster_id}/votes")
-async def votes_page(request: Request, cluster_id: str) -> Response:
-    """A cluster's proposals, and the calls that holders can answer."""
+async def votes_page(
+    request: Request, cluster_id: str, voter: Annotated[str, Query(alias="for")] = ""
+) -> Response:
+    """A cluster's proposals, and the calls that holders can answer. The page leaves out what the
+    `voter` has done."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, loans = reading.known(parse_id(cluster_id)), site.get(LoanCache)
     found = await loans.loans(reading, number)
     debts = found.debts_usd6 if found else {}
     pending = await loans.pending_calls(reading, number)
+    votes, own = await site.get(VoteReader).votes(number, reading.block), None
+    if votes and voter:
+        own = await read_voter(votes, parse_address(voter, "for"), reading.block.number)
     return site.page(
         "votes.html",
         reading=reading,
         cluster=await cluster_page(reading, number),
-        votes=await site.get(VoteReader).votes(number, reading.block),
+        votes=votes,
+        own=own,
         calls=[CallPage(call, reading.block.time, debts) for call in pending],
         max_text=messages.MAX_TEXT,
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from importlib.util import find_spec
 from pathlib import Path
@@ -48,6 +48,10 @@ class Connection:
 
     find_signer: Callable[[str], Signer] = accounts.find_signer
     current: Callable[[], Release] = contract_releases.newest
+
+    read_notices: Callable[[Platform, Sequence[int]], Awaitable[list[str]]] | None = None
+    """Returns the notices of the clusters that a plan `invests_in`, as terms. It comes from
+    `cli/`, which knows the features."""
 
     @staticmethod
     def options_for(
@@ -134,7 +138,7 @@ async def open_platform(
     Raises WrongChain, DeploymentMissing, or RecordMismatch if record and chain differ.
     """
     chain_id = connection.chain_id or await chain_id_of(connection.urls)
-    folder = await _folder(connection, chain_id, warn)
+    folder = await record_folder(connection, chain_id, warn)
     path = deployments.path_of(folder, chain_id)
     deployment = deployments.load(folder, chain_id) if path.exists() else deployments.new(chain_id)
     client = ChainClient(*connection.urls, chain_id=chain_id, origin=deployment.origin)
@@ -165,7 +169,7 @@ def require_deployed(platform: Platform, path: Path) -> None:
     platform.releases.require_complete()
 
 
-async def _folder(connection: Connection, chain_id: int, warn: Callable[[str], None]) -> Path:
+async def record_folder(connection: Connection, chain_id: int, warn: Callable[[str], None]) -> Path:
     """The folder of the record; for a URL, that of its verified copy."""
     if "://" not in connection.deployments:
         return Path(os.path.expanduser(connection.deployments))  # noqa: PTH111, ASYNC240

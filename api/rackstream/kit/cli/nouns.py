@@ -12,6 +12,7 @@ This module adds the options that all verbs share. It imports no chain code unti
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -74,7 +75,8 @@ class Group(click.Group):
 
 
 class Verb(click.Command):
-    """A command on a chain. `own` are its parameters without the shared ones."""
+    """A command on a chain. `own` are its parameters without the shared ones. The object of its
+    context is the connection's `read_notices`."""
 
     def __init__(self, name: str, action: Action, needs: Needs) -> None:
         self.action, self.needs = action, needs
@@ -104,6 +106,7 @@ class Verb(click.Command):
             connection = choose_connection(
                 **{name: given.pop(name, None) for name in (*_CONNECTION, "account")}
             )
+            connection = replace(connection, read_notices=ctx.obj)
             report.complete = connection.complete_hints
             start(connection, Mode(**given), self.needs, lambda run: self.action(run, **own))
 

@@ -10,9 +10,9 @@ import asyncio
 import json
 import re
 import sys
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -72,7 +72,9 @@ class Run(Observer):
         self._is_again = False
         self._first: Callable[[], None] | None = None
         self._result: dict[str, Any] = {}
-        self._document: object = None
+        self.document: object = None
+        self.parts: Sequence[RenderableType] = ()
+        """The arguments of the last `show`."""
         self._steps: list[dict[str, Any]] = []
         self._terms: list[str] = []
         self._messages: list[str] = []
@@ -151,6 +153,9 @@ class Run(Observer):
             return
         if plan.done_before is not None and not self._is_again:
             raise Conflict(f"{plan.done_before} Add --again to do it once more.")
+        if plan.invests_in and (read_notices := self.connection.read_notices):
+            notices = await read_notices(self.platform, plan.invests_in)
+            plan = replace(plan, terms=[*plan.terms, *notices])
         self._terms += [term for term in plan.terms if term not in self._terms]
         self._show_terms(plan.terms)
         for step in plan.steps:
@@ -235,8 +240,8 @@ class Run(Observer):
 
         The document is made of JSON models, dataclasses, mappings and lists.
         """
+        self.document, self.parts = document, parts
         if self.mode.is_json:
-            self._document = document
             return
         from rackstream.kit.cli.tables import standard_output
 
@@ -247,7 +252,7 @@ class Run(Observer):
                 (self.mode.output or standard_output()).print(part)
 
     def _print(self, text: str, *, is_result: bool) -> None:
-        text = self.connection.complete_hints(_CONTROL.sub("�", text))
+        text = self.connection.complete_hints(printable(text))
         if self.mode.output is None:
             click.echo(text, err=not is_result)
         else:
@@ -255,7 +260,7 @@ class Run(Observer):
 
     def print_json(self, needs: Needs) -> None:
         """Print the document of `--json`."""
-        document = self._document
+        document = self.document
         if needs.signer is not None:
             document = {
                 "chainId": self.platform.chain_id,
@@ -266,11 +271,20 @@ class Run(Observer):
                 **self._result,
                 **({} if document is None else {"result": document}),
             }
-        click.echo(json.dumps(plain(self._result if document is None else document), indent=2))
+        click.echo(json.dumps(plain(self.result if document is None else document), indent=2))
+
+    @property
+    def result(self) -> object:
+        """A reader's document."""
+        return self._result if self.document is None else self.document
 
     @property
     def has_result(self) -> bool:
-        return bool(self._steps or self._messages) or self._document is not None
+        return bool(self._steps or self._messages) or self.document is not None
+
+
+def printable(text: str) -> str:
+    return _CONTROL.sub("�", text)
 
 
 def ask_to_sign() -> None:
@@ -287,12 +301,12 @@ def ask_to_sign() -> None:
 
 def start(
     connection: Connection, mode: Mode, needs: Needs, action: Callable[[Run], Awaitable[None]]
-) -> None:
+) -> Run:
     """Connect, verify the deployment record, and run a verb."""
     if mode.safe_batch is not None and mode.sender is None:
         raise click.UsageError("--safe-batch needs --from, the address of the Safe")
 
-    async def work() -> None:
+    async def work() -> Run:
         platform = await open_platform(
             connection, needs.check, lambda text: click.echo(text, err=True)
         )
@@ -307,10 +321,11 @@ def start(
             # Also after a failure: programs must learn which steps were sent.
             if mode.is_json and run.has_result:
                 run.print_json(needs)
+        return run
 
     # Not `asyncio.run`: its handler of Ctrl-C would not interrupt a question.
     with asyncio.Runner() as runner:
-        runner.get_loop().run_until_complete(work())
+        return runner.get_loop().run_until_complete(work())
 
 
 def _step_json(step: Step) -> dict[str, Any]:

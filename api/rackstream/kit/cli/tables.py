@@ -7,7 +7,7 @@ from typing import Final
 from rich.console import Console
 from rich.table import Table
 
-from rackstream.formatting import dollars, units
+from rackstream.formatting import dollars, price
 
 PIPE_COLUMNS: Final = 132
 
@@ -31,8 +31,9 @@ def numbers(table: Table, *columns: str) -> None:
 
 
 def money(usd6: int) -> str:
-    """An amount in dollars, and below it in units of $0.000001."""
-    return f"{dollars(usd6)}\n[dim]{units(usd6)}[/dim]"
+    """An exact amount: dollars and cents, and the further decimals dimmed."""
+    cents, exact = dollars(usd6), price(usd6)
+    return f"{cents}[dim]{exact.removeprefix(cents)}[/dim]"
 
 
 def gpu_hours(gpu_seconds: int) -> str:

@@ -132,6 +132,7 @@ FILTERS = {
     "pue": pue,
     "sentence": sentence,
     "short": short,
+    "hex": bytes.hex,
     "day": day,
     "date": date_of,
     "clock": clock,

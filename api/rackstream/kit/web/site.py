@@ -28,6 +28,16 @@ class AtBlock(Protocol):
     def block(self) -> Block: ...
 
 
+class Notices(Protocol):
+    """The reader of `features/notices`, for the routes of the features before it."""
+
+    async def of_clusters(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
+        """The notices of each cluster, for the macros of `notice_macros.html`."""
+
+    async def terms(self, cluster_ids: Iterable[int]) -> list[str]:
+        """The notices as the terms of a plan."""
+
+
 class Site:
     """Routes look up `readers` by their class. Template names are unique across `templates`."""
 
@@ -37,12 +47,14 @@ class Site:
         clock: Clock,
         *,
         readers: Iterable[object],
+        notices: Notices,
         templates: Iterable[Path],
         filters: Mapping[str, Callable[..., Any]],
         constants: Mapping[str, object],
     ) -> None:
         self.platform = platform
         self.clock = clock
+        self.notices = notices
         self._readers: dict[type, Any] = {type(reader): reader for reader in readers}
         self._templates = Environment(
             loader=FileSystemLoader([Path(__file__).with_name("templates"), *templates]),

@@ -56,20 +56,24 @@ class WalletRoute(APIRoute):
         return answer
 
 
-def next_step(plan: Plan) -> Response:
+async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """A plan's first step, with all terms, one a line. If it `hasMore`, the script asks for the
-    plan again once the step is done. `web/outcomes.py` must know the step's function.
+    plan again once the step is done, with these `fields` changed. `web/outcomes.py` must know the
+    step's function.
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
-    step, *following = plan.steps
-    lines = plan.done_before, *(other.text for other in following), *plan.terms, step.text
+    step = plan.steps[0]
+    notices = await site_of(request).notices.terms(plan.invests_in) if plan.invests_in else []
+    repeated = plan.done_before and f"Warning: {plan.done_before}"
+    lines = repeated, *notices, *plan.terms, *(each.text for each in plan.steps), *plan.later
     return wallet_answer(
         to=step.to,
         data=to_hex(step.data),
-        text="\n".join(_listed(line) for line in (*lines, *plan.later) if line),
+        text="\n".join(_listed(line) for line in lines if line),
         isApproval=step.is_approval,
-        hasMore=step.is_approval or bool(plan.later),
+        hasMore=step.is_approval or bool(plan.later or fields),
+        fields=fields,
     )
 
 
@@ -87,7 +91,7 @@ async def simulated_step(
     account = parse_address(request.path_params["address"], "address")
     plan = await planner(platform, account, *arguments)
     await simulate(platform, plan.steps, account)
-    return next_step(plan)
+    return await next_step(request, plan)
 
 
 def wallet_answer(**content: object) -> Response:

@@ -113,9 +113,11 @@ document.addEventListener('DOMContentLoaded', () => {
       // An answer that took longer than a later one has older figures.
       if (number < shown) return;
       shown = number;
+      document.dispatchEvent(new Event('renewing'));
       for (const part of ['main', 'footer']) renew(document.querySelector(part), page.querySelector(part));
       root.dataset.now = page.documentElement.dataset.now;
       start();
+      document.dispatchEvent(new Event('renewed'));
       failures = 0;
       old.textContent = '';
     } catch {

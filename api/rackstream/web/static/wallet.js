@@ -11,10 +11,11 @@ const wallet = (() => {
   const BUSY = ['asking', 'signing', 'sent'];
   const SHARE_DECIMALS = 6;
   const UNKNOWN_CHAIN = 4902;
+  const TYPING_MS = 150, NO_HASH = `0x${'0'.repeat(64)}`, NOBODY = `0x${'0'.repeat(40)}`;
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
-  const FOR_OTHERS = { claim: 'Claim', refund: 'Refund', 'claim-loan': 'Claim' };
-  const FOR_INVESTORS = ['subscribe', 'take-offer', 'post-offer', 'purchase', 'lend', 'bid', 'share-loan/buy'];
+  const FOR_OTHERS = { claim: 'Claim', refund: 'Refund' };
+  const FOR_INVESTORS = ['subscribe', 'order', 'post-offer', 'purchase', 'lend', 'bid', 'share-loan/buy'];
 
   /** By the code of a wallet's error. */
   const REASONS = {
@@ -51,6 +52,14 @@ const wallet = (() => {
     } catch { return memory.get(key) ?? null; }
   };
 
+  /** Reads or writes the step that this tab is sending. After a reload, the page finds out what became of it. */
+  const underWay = (value) => {
+    try {
+      if (value !== undefined) sessionStorage.setItem(`${chain}:step`, JSON.stringify(value));
+      return JSON.parse(sessionStorage.getItem(`${chain}:step`));
+    } catch { return null; }
+  };
+
   /** What the server answers; with a body, to a POST. Its refusals are sentences for the visitor. */
   const ask = async (path, body) => {
     let answer, content;
@@ -60,19 +69,29 @@ const wallet = (() => {
       });
       content = await answer.json();
     } catch {
-      throw new Halt('This page’s server did not answer. Try again in a moment.');
+      throw Object.assign(new Halt('This page’s server did not answer. Try again in a moment.'), { isUnanswered: true });
     }
-    if (!answer.ok) throw new Halt(content.detail);
+    if (!answer.ok) throw Object.assign(new Halt(content.detail), { problem: content.code });
     return content;
   };
 
   /* Places: parts of the page with buttons and a status line. */
 
+  const isWarning = (line) => line.startsWith('Warning');
+
+  /** The server's times, as the pages write them. */
+  const withDays = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d UTC)/g, (written, day, time) => {
+    const [, date, month, year] = new Date(day).toUTCString().split(' ');
+    return year ? `${Number(date)} ${month} ${year}, ${time}` : written;
+  });
+
   const show = (place, state, text, more = []) => {
     place.dataset.state = state;
-    place.querySelector('[role="status"]').textContent = text;
+    const lines = withDays(text).split('\n');
+    place.querySelector('[role="status"]').replaceChildren(...lines.length === 1 ? lines.filter(Boolean)
+      : lines.map((line) => element('span', { className: isWarning(line) ? 'warning' : '', textContent: `${line}\n` })));
     const earlier = place.querySelector('.more');
-    if (earlier?.contains(document.activeElement)) place.querySelector('.button:not([hidden])').focus();
+    if (earlier?.contains(document.activeElement)) place.querySelector('.button:not([hidden])')?.focus();
     earlier?.remove();
     for (const button of place.querySelectorAll('.button')) button.setAttribute('aria-disabled', BUSY.includes(state));
     if (more.length) {
@@ -155,7 +174,17 @@ const wallet = (() => {
     const status = account && await ask(`/portfolio/${account.address}/account`).catch(() => null);
     if (account?.address !== address()) return;
     part('status').textContent = status?.text ?? '';
-    part('kyc').hidden = Boolean(status?.isAdmitted);
+    part('kyc').hidden = part('admission').hidden = Boolean(status?.isAdmitted);
+    showOwnView();
+  };
+
+  /** A page with a personal part is asked for again, for the connected account. */
+  const showOwnView = () => {
+    const page = new URL(location.href), own = address() ?? '';
+    if (document.readyState !== 'complete' || !document.querySelector('[data-personal]') || (page.searchParams.get('for') ?? '') === own) return;
+    page.searchParams.set('for', own);
+    history.replaceState(null, '', page);
+    renewFigures();
   };
 
   const connect = ({ id, provider }, account) => {
@@ -190,20 +219,31 @@ const wallet = (() => {
     }
   };
 
-  /** A refusal, with the way to admission if the account lacks it. */
-  const withAdmission = async (place, account, error) => {
+  /** A refusal, with the way to admission if the account or its loan wallet lacks it. */
+  const withAdmission = async (place, account, error, { kind, clusters }, retry) => {
+    if (error.problem === 'loan-wallet-not-admitted') {
+      const admit = () => ask('/test-account/loan-wallet', { address: account, cluster: Number(clusters) }).then(retry, (failure) => refuse(place, failure));
+      if (kycUrl) error.choices.push(['Ask my KYC provider', kycUrl]);
+      if (hasTestAccount) error.choices.push(['Admit my loan wallet', admit]);
+    }
+    if (!FOR_INVESTORS.includes(kind)) return error;
     const status = await ask(`/portfolio/${account}/account`).catch(() => null);
     if (status?.isAdmitted !== false) return error;
     if (kycUrl) error.choices.push(['Get admitted', kycUrl]);
-    if (hasTestAccount) error.choices.push(['Admit me', () => useFaucet(place, 'admission')]);
+    if (hasTestAccount) error.choices.push(['Admit me as an investor', () => useFaucet(place, 'admission')]);
     return error;
   };
 
   /** The attempt that each place on the page shows. An earlier one may still wait for its wallet. */
   const attempts = new WeakMap();
 
+  /** Ends the review that a place shows, if its form has changed. */
+  const reviews = new WeakMap();
+  const fieldsOf = (form) => Object.fromEntries(new FormData(form));
+
   /** Does a job: `kind` is the server's route that prepares it, with `clusters` and `fields`. Optionally
-      `prepare(account)` returns more fields, `onSent()` runs after each signature, and `onDone(account)` at the end. */
+      `prepare(account)` returns more fields, `onSent()` runs after each signature, and `onDone(account)` at the end.
+      A job from a `form` is not signed if that has changed. `resumed` is the step that was under way before a reload. */
   const start = async (place, job) => {
     const attempt = {};
     let owner = pageOwner, { earlier } = job, provider, isTestAccount;
@@ -262,11 +302,18 @@ const wallet = (() => {
       );
     };
 
-    /** The test account has no window of its own, so the page shows the terms and asks. */
-    const confirm = (text) => new Promise((agree, decline) => {
-      const sign = Object.assign(buttonOf(['Sign with the test account', agree]), { className: 'button' });
-      say('confirming', text, [sign, buttonOf(['Cancel', () => decline(new Halt('Nothing was sent.'))])]);
-      sign.focus();
+    /** A wallet shows only a call's data, so the page shows the terms and asks. Warnings must be acknowledged. */
+    const review = (text) => new Promise((agree, decline) => {
+      const isChanged = () => job.form && JSON.stringify(fieldsOf(job.form)) !== JSON.stringify(job.fields);
+      const endIfChanged = () => isChanged() && !decline(new Halt('You changed the form, so nothing was sent. Review it again.'));
+      const box = element('input', { type: 'checkbox', required: true }), read = element('label', { className: 'choice' });
+      const warnings = text.split('\n').filter(isWarning).length;
+      read.append(box, `I have read the ${warnings > 1 ? 'warnings' : 'warning'}, and want to go on.`);
+      const sign = buttonOf([isTestAccount ? 'Sign with the test account' : 'Confirm', () => endIfChanged() || ((!warnings || box.reportValidity()) && agree())]);
+      sign.className = 'button';
+      reviews.set(place, endIfChanged);
+      say('confirming', text, [...warnings ? [read] : [], sign, buttonOf(['Cancel', () => decline(new Halt('Nothing was sent.'))])]);
+      (warnings ? box : sign).focus();
     });
 
     /** The wallet has a node of its own. Without the last step's block, it predicts that the next one fails. */
@@ -279,41 +326,50 @@ const wallet = (() => {
     const named = (hash) => ['Transaction ', element('code', { className: 'hash', textContent: hash })];
 
     /** What became of a step. The server also finds it under another hash, in the blocks after `since`. */
-    const follow = async ({ to, data, hasMore }, hash, since) => {
+    const follow = async ({ to, data }, hash, since) => {
       const sentAt = performance.now();
-      say('sent', !hasMore ? 'Sent. It is done as soon as the network confirms it. You can close this page.'
-        : isTestAccount ? 'Sent. The next step follows.' : 'Sent. Once the network has confirmed it, your wallet asks you to sign once more.', named(hash));
-      for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
+      for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
         const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since })}`).catch(() => ({}));
         if (outcome.block) return outcome;
         since = outcome.since ?? since;
-        if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent') {
+        if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && hash !== NO_HASH) {
           say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', named(hash));
         }
         await pause(wait);
       }
-      throw new Halt('The network has not confirmed it within an hour. Look in your wallet before you send it again: it can still happen.');
+      throw new Halt(attempt.isDismissed ? 'Then nothing was sent.' : 'The network has not confirmed it within an hour. Look in your wallet before you send it again: it can still happen.');
     };
 
     /** Signs step after step; returns the last one's outcome. */
     const signSteps = async (from) => {
       const query = new URLSearchParams({ clusters: job.clusters ?? '', ...job.fields, ...await job.prepare?.(owner) });
+      const seen = new Set();
       for (let last = null, outcome = { block: 0 }; ;) {
         const [step, newest] = await Promise.all([
           ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
-            throw FOR_INVESTORS.includes(job.kind) ? await withAdmission(place, owner, error) : error;
+            throw await withAdmission(place, owner, error, job, again());
           }),
           ask(`/portfolio/${owner}/newest-block`),
         ]);
         // A wallet that answers an earlier attempt late must not get a second transaction.
         if (!isShown()) return null;
         if (step.data === last?.data && step.to === last.to && !step.isApproval) throw new Halt('The server does not see your last transaction yet. Try again in a moment.');
-        if (isTestAccount && !last && !job.earlier) await confirm(step.text);
+        // The first review covers the later steps, unless they bring a new warning.
+        const warnings = step.text.split('\n').filter(isWarning);
+        if ((!last && !job.earlier) || !warnings.every((line) => seen.has(line))) await review(step.text);
+        for (const line of warnings) seen.add(line);
         say('signing', isTestAccount ? 'Signing.' : `${step.text}\nCheck this in your wallet and sign. Nothing is sent before you do.`);
+        const since = Math.max(newest.block, outcome.block);
+        const remember = (hash) => underWay({ step, hash, since, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
+        remember(NO_HASH);
         const hash = await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
+        remember(hash);
         attempts.set(place, attempt);
         job.onSent?.();
-        outcome = await follow(step, hash, Math.max(newest.block, outcome.block));
+        say('sent', !step.hasMore ? 'Sent. It is done as soon as the network confirms it. You can close this page.'
+          : isTestAccount ? 'Sent. The next step follows.' : 'Sent. Once the network has confirmed it, your wallet asks you to sign once more.', named(hash));
+        outcome = await follow(step, hash, since);
+        for (const [name, value] of Object.entries(step.fields)) query.set(name, value);
         if (!step.hasMore || !outcome.hasSucceeded) return outcome;
         if (!step.isApproval) earlier = [earlier, outcome.text].filter(Boolean).join('\n');
         if (!isTestAccount) await catchUp(outcome.block);
@@ -321,7 +377,36 @@ const wallet = (() => {
       }
     };
 
+    const finish = async (outcome, text, links) => {
+      underWay(null);
+      say(outcome.hasSucceeded ? 'done' : 'failed', outcome.hasSucceeded ? text : `The transaction failed, and nothing was paid. ${outcome.text}`, [...named(outcome.hash), ...links.map(buttonOf)]);
+      if (outcome.hasSucceeded && job.form?.matches('.ticket')) job.form.elements.amount.value = '';
+      showAccount();
+      await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
+    };
+
+    /** Where to go after an investment. Shares have no vote until they are delegated. */
+    const nextLinks = () => [
+      ...FOR_INVESTORS.includes(job.kind) ? [['See my portfolio', `/portfolio/${owner}`]] : [],
+      ...job.form?.hasAttribute('data-has-vote') ? [['Give my shares a vote', () => start(place, { kind: 'delegate', clusters: job.clusters })]] : [],
+    ];
+
+    /** Shows what became of a step from before a reload. Later steps are not sent unasked. */
+    const resume = async ({ step, hash, since }) => {
+      const dismiss = element('button', { className: 'link', type: 'button', textContent: 'I did not sign it', onclick: () => { attempt.isDismissed = true; } });
+      say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.text.split('\n').at(-1)}`, hash === NO_HASH ? [dismiss] : named(hash));
+      const outcome = await follow(step, hash, since);
+      const text = step.isApproval ? 'Only the approval was sent, which moves no money. Start again to go on.'
+        : `${outcome.text}${step.hasMore ? '\nThe steps after it were not sent.' : ''}`;
+      await finish(outcome, text, nextLinks());
+    };
+
     try {
+      if (job.resumed) {
+        ({ owner } = job.resumed);
+        await resume(job.resumed);
+        return;
+      }
       const found = findWallet(again());
       ({ provider } = found);
       isTestAccount = found === testAccount;
@@ -350,10 +435,10 @@ const wallet = (() => {
         await start(place, { kind: 'lease-key', fields: { lease: outcome.lease, key: job.fields.key }, earlier: outcome.text, links });
         return;
       }
-      say(outcome.hasSucceeded ? 'done' : 'failed', outcome.hasSucceeded ? outcome.text : `The transaction failed, and nothing was paid. ${outcome.text}`, [...named(outcome.hash), ...links.map(buttonOf)]);
-      showAccount();
-      await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
+      await finish(outcome, outcome.text, [...links, ...outcome.hasSucceeded ? nextLinks() : []]);
     } catch (error) {
+      // Leaving the page also ends its requests without an answer.
+      if (!error?.isUnanswered) underWay(null);
       end(error);
     }
   };
@@ -389,7 +474,32 @@ const wallet = (() => {
     if (!form) return;
     event.preventDefault();
     const { sign, clusters } = form.dataset;
-    begin(form, { kind: sign, clusters, fields: Object.fromEntries(new FormData(form)) });
+    begin(form, { kind: sign, clusters, form, fields: fieldsOf(form) });
+  });
+
+  /** The total of an order ticket, while it is typed. */
+  const showTotal = async (form) => {
+    const fields = fieldsOf(form), output = form.querySelector('output');
+    const isCurrent = () => JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
+    await pause(TYPING_MS);
+    if (!isCurrent()) return;
+    const query = new URLSearchParams({ clusters: form.dataset.clusters, ...fields, since: new URLSearchParams(location.search).get('since') ?? '' });
+    const text = fields.amount && await ask(`/portfolio/${address() ?? NOBODY}/quote?${query}`).then((quote) => quote.text, wordsOf);
+    if (isCurrent()) output.textContent = text;
+  };
+  document.addEventListener('input', ({ target: { form } }) => {
+    if (form?.matches('.ticket')) showTotal(form);
+    if (form?.dataset.sign && placeOf(form).dataset.state === 'confirming') reviews.get(placeOf(form))?.();
+  });
+  document.addEventListener('renewed', () => document.querySelectorAll('.ticket').forEach(showTotal));
+
+  addEventListener('load', () => {
+    showOwnView();
+    const resumed = underWay();
+    if (!resumed || Date.now() - resumed.at > GIVE_UP_MS) return;
+    const part = resumed.path === location.pathname && document.getElementById(resumed.anchor);
+    const place = part && (part.matches('.claim') ? part : part.querySelector(`.claim:has([data-sign="${resumed.kind}"])`));
+    start(place || strip, { kind: resumed.kind, earlier: resumed.earlier, resumed });
   });
   showAccount();
 

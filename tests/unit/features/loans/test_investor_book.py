@@ -5,7 +5,7 @@ from __future__ import annotations
 from ape import chain
 
 from rackstream.features.offerings.contract import Offering, first_block
-from rackstream.web.investor_book import InvestorBook
+from rackstream.features.portfolios.investor_book import InvestorBook
 
 
 def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
@@ -22,4 +22,5 @@ def test_of__subscriber_lender_and_buyer_of_the_loan__each_has_its_own(
         return [before, *[await book.of(account.address, newest) for account in accounts]]
 
     nothing, loan = ([], []), ([], [(1, lent.facility.address)])
-    assert record.read(read) == [nothing, ([1], []), loan, loan, nothing]
+    found = [(one.clusters, one.facilities) for one in record.read(read)]
+    assert found == [nothing, ([1], []), loan, loan, nothing]

@@ -188,7 +188,7 @@ def test_borrow__as_circumstances_change__names_each_obstacle(place):
         assert chain.blocks.height == before
         return refusal.value.message
 
-    assert f"{loans_of(place).walletOf(1, place.ada)} is not attested as yours" in reason()
+    assert f"{loans_of(place).walletOf(1, place.ada)}, which will hold" in reason()
     wallet = admit_wallet(place)
     assert "yourself" in reason(account=place.mira)
     assert "at least $1,000.00" in reason("--dollars 999")

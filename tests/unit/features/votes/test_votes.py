@@ -31,7 +31,7 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     assert "has 10 votes, and a proposal needs 15" in terminal.refused(line, other_holder)
     proposal = proposal_in(terminal.ok(line, holder))
     assert f"You proposed this as {proposal}" in terminal.ok(line, holder)
-    assert "Delegate by" in terminal.ok(f"portfolio view {other_holder}")
+    assert "Delegate to vote" in terminal.ok(f"portfolio view {other_holder}")
     assert "Voting begins" in terminal.refused(f"vote cast 1 {proposal} for", holder)
 
     days_later(3)
@@ -181,7 +181,7 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
     page, answer = get("/cluster/1/votes", "/v1/clusters/1/votes")
     page, answer, due = page.text, answer.json(), due.json()
 
-    assert "Delegate by" in portfolio.text
+    assert "Only shares that are delegated by" in portfolio.text
     assert f'<h3><bdi>Dismiss <code class="hash">{operator}</code> as operator</bdi></h3>' in page
     assert "<blockquote><bdi>&lt;b&gt;Pay&lt;/b&gt; In dollars: +$9 �</bdi>" in page
     assert f"It has delegated to {other_holder}, who has 490 votes" in text_of(page)

@@ -6,6 +6,7 @@
    cluster.
 4. With at least 5 leases by 3 lessees, the index is the lowest price at or below which half of the
    GPU-hours were rented.
+5. The leases at or below that price must have cost $100, and so must those at or above it.
 """
 
 from __future__ import annotations
@@ -22,16 +23,18 @@ from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.features.leases.reader.book import LeaseBook
-from rackstream.formatting import SECONDS_A_DAY
+from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
 from rackstream.types import Address, ClusterId
 
 WINDOW_DAYS: Final = 30
 MIN_LEASES: Final = 5
 MIN_LESSEES: Final = 3
+MIN_RENT_USD6: Final = 100 * UNIT
 
 METHOD: Final = (
     f"The median of the leases rented in the last {WINDOW_DAYS} days, by GPU-hours, without related"
-    f" parties. It needs {MIN_LEASES} leases by {MIN_LESSEES} lessees."
+    f" parties. It needs {MIN_LEASES} leases by {MIN_LESSEES} lessees, and"
+    f" {dollars(MIN_RENT_USD6, decimals=0)} of rent on each side of the median."
 )
 
 
@@ -71,12 +74,16 @@ class GpuPrice:
 
     @property
     def median_usd6(self) -> int | None:
-        """None if there are too few leases or lessees."""
+        """None if there are too few leases or lessees, or if too little rent stands behind it."""
         counted, total = self.counted, self.gpu_hours
         if len(counted) < MIN_LEASES or self.lessees < MIN_LESSEES:
             return None
         sums = zip(counted, accumulate(lease.gpu_hours for lease in counted), strict=True)
-        return next(lease.price_usd6 for lease, so_far in sums if 2 * so_far >= total)
+        median = next(lease.price_usd6 for lease, so_far in sums if 2 * so_far >= total)
+        rents = [(lease.price_usd6, lease.price_usd6 * lease.gpu_hours) for lease in counted]
+        below = sum(usd6 for each, usd6 in rents if each <= median)
+        above = sum(usd6 for each, usd6 in rents if each >= median)
+        return median if min(below, above) >= MIN_RENT_USD6 else None
 
 
 def gpu_prices(

@@ -85,7 +85,8 @@ class LoanPage:
 def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     """A loan's name and address, then its terms, indented."""
     terms, periods = loan.state.terms, len(loan.service.table)
-    yield f"Loan {rank}, {loan.name}, {loan.address}"
+    name = loan.name if loan.name.startswith(f"Loan {rank} ") else f"Loan {rank}, {loan.name}"
+    yield f"{name}, {loan.address}"
     if not terms.lend_until:
         yield "  not open: sponsor and trustee have not agreed to its terms"
         return
@@ -173,8 +174,10 @@ def multiple(bps: int | None) -> str:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """A lender's Deposit or LenderPaid in words."""
+    """A lender's Deposit, ServiceBooked or LenderPaid in words."""
     fields = event.fields
+    if event.name == "ServiceBooked":
+        return f"{dollars(fields['amountUsd6'])} was divided among the lenders."
     if event.name == "Deposit":
         return f"You lent {dollars(fields['assets'])}. Your portfolio shows the loan."
     return f"{dollars(fields['amountUsd6'])} was paid to {fields['payee']}."

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
-from rackstream.errors import Conflict, TransactionRefused
+from rackstream.errors import Conflict
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.loans.contract import MIN_DEFAULT_USD6, Facility, LendingLimit
@@ -19,15 +19,12 @@ from rackstream.features.loans.messages.loans import (
     describe_terms,
     loan_warnings,
 )
-from rackstream.features.loans.reader.loans import read_loans
+from rackstream.features.loans.reader.loans import read_lent, read_loans
 from rackstream.features.loans.reader.vehicles import facilities_of, facility_of, offered_vehicle_of
 from rackstream.features.offerings.messages import holding_rule
 from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, price, utc
+from rackstream.formatting import SECONDS_A_DAY, UNIT, price, utc
 from rackstream.types import Address, ClusterId
-
-_INDEX_FRACTION_BITS: Final = 72
-"""Facility.INDEX_FRACTION_BITS."""
 
 _CAPS: Final = {
     LendingLimit.PRINCIPAL: "that is what the loan's principal has left",
@@ -82,6 +79,7 @@ async def fund(
             *map(str, reading.risks),
             *loan_warnings(reading, rank),
         ],
+        invests_in=[cluster_id],
     )
 
 
@@ -215,31 +213,15 @@ async def repay(
 async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Address) -> Plan:
     """Book the income that is assigned to a cluster's loans, and pay `lender` its part of each."""
     vehicle = await offered_vehicle_of(platform, cluster_id)
-    tranches = await platform.waterfall.tranches(cluster_id, block=NEXT_BLOCK)
-    assigned = {tranche.address: tranche.assigned_usd6 for tranche in tranches}
     steps = []
     for rank, facility in enumerate(await facilities_of(vehicle), start=1):
-        loan = await facility.loan(block=NEXT_BLOCK)
-        earned = await facility.read("earned", lender, block=NEXT_BLOCK)
-        if (unbooked := assigned.get(facility.address, 0) - loan.booked_usd6) > 0:
-            text = f"Divide {price(unbooked)} among the lenders of loan {rank}."
+        lent = await read_lent(
+            platform, ClusterId(cluster_id), facility.address, lender, NEXT_BLOCK
+        )
+        if lent.unbooked_usd6:
+            text = f"Divide {price(lent.unbooked_usd6)} among the lenders of loan {rank}."
             steps.append(facility.step("book", text=text))
-            # As `Facility._divide` does.
-            scaled = (unbooked << _INDEX_FRACTION_BITS) + loan.remainder
-            earned += await facility.balance_of(lender) * (scaled // await facility.total_supply())
-        if usd6 := earned >> _INDEX_FRACTION_BITS:
-            text = f"Pay out {price(usd6)} of loan {rank} for {lender}."
+        if lent.claimable_usd6:
+            text = f"Pay out {price(lent.claimable_usd6)} of loan {rank} for {lender}."
             steps.append(facility.step("claim", lender, text=text))
     return Plan.of(*steps)
-
-
-async def claim_booked(
-    platform: Platform, lender: Address, cluster_id: ClusterId, loan: Address
-) -> Plan:
-    """Claim what one loan has booked, in one transaction. Raises TransactionRefused,
-    ContractReverted."""
-    if loan not in await (await offered_vehicle_of(platform, cluster_id)).facilities():
-        raise TransactionRefused(f"Cluster {cluster_id} has no such loan.", value=loan)
-    data = Facility(platform.client, loan).encode("claim", lender)
-    amount = int.from_bytes(await platform.client.call(loan, data, sender=lender))
-    return Plan.of(Step(loan, data, f"The loan pays out {dollars(amount)}."))

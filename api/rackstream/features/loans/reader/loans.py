@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.chain.contracts import At
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -18,12 +20,22 @@ from rackstream.domain.revenue.debt_service import (
 )
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ChainError
+from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.clusters.spec_changes import Change, scheduled
 from rackstream.features.loans.contract import Facility, LendingLimit, LoanState
-from rackstream.features.offerings.contract import Financing, Hardware, first_block, offered_by
-from rackstream.features.offerings.reader.offerings import OfferingReader
+from rackstream.features.offerings.contract import (
+    Financing,
+    Hardware,
+    Vehicle,
+    first_block,
+    offered_by,
+)
+from rackstream.features.offerings.reader.offerings import OfferingReader, read_loan_limits
 from rackstream.features.offerings.terms import Term
 from rackstream.types import Address, ClusterId, Epoch
+
+_INDEX_FRACTION_BITS: Final = 72
+"""Facility.INDEX_FRACTION_BITS."""
 
 _MIN_SECONDS: Final = 86_400
 """A shorter time says nothing about coverage."""
@@ -102,6 +114,8 @@ class LoansReading:
     coverage: Coverage | None
     old_risks: OldRisks | None
     risks: tuple[Term, ...]
+    undrawn_usd6: int
+    """The part of the accepted GPUs' price that loans are still to pay to the supplier."""
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
@@ -124,6 +138,7 @@ class LoanReader:
         self._offerings = OfferingReader(platform)
         self._start = first_block(platform)
         self._opened: dict[Address, FollowedEvents] = {}
+        self._limits: dict[Address, dict[Address, LoanLimits]] = {}
         self._distributed: dict[ClusterId, FollowedEvents] = {}
 
     async def facilities(self, cluster_id: ClusterId, block: int) -> tuple[Facility, ...]:
@@ -155,14 +170,18 @@ class LoanReader:
             )
         )
         first = cluster.first_epoch
+        # GPUs can have been removed since the test.
+        accepted = min(hardware.accepted_gpus, spec.gpu_count)
         value = hardware_value_down(
             hardware.price_paid_usd6,
-            # GPUs can have been removed since the test.
-            accepted=min(hardware.accepted_gpus, spec.gpu_count),
+            accepted=accepted,
             planned=hardware.planned_gpus,
             age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
             life_seconds=spec.depreciation_life_seconds,
         )
+        # As `Collateral.lendableDown`.
+        unsold = hardware.price_paid_usd6 - financing.shares_sold_usd6
+        unpaid = unsold * accepted // (hardware.planned_gpus or 1) - financing.lent_usd6
         has_vote, risks = await self._offerings.rules(vehicle, at)
         return LoansReading(
             cluster_id,
@@ -174,7 +193,21 @@ class LoanReader:
             await self._coverage(cluster_id, loans, block),
             None if has_vote else await self._old_risks(cluster_id, hardware, loans, at),
             risks.lenders,
+            min(max(unpaid, 0), await self._lendable_usd6(vehicle, loans, block.time)),
         )
+
+    async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
+        """The most that loans can still bring for hardware. A spare one only refinances."""
+        if vehicle.address not in self._limits:
+            self._limits[vehicle.address] = await read_loan_limits(vehicle)
+        usd6 = 0
+        for loan in loans:
+            state, limit = loan.state, self._limits[vehicle.address][loan.address]
+            if not limit.is_spare and now < state.starts_at:
+                usd6 += state.terms.principal_usd6 - state.lent_usd6
+            elif not limit.is_spare and not state.lent_usd6:
+                usd6 += limit.principal_usd6
+        return usd6
 
     async def _old_risks(
         self, cluster_id: ClusterId, hardware: Hardware, loans: tuple[LoanReading, ...], at: int
@@ -294,7 +327,8 @@ async def read_all_loans(
 @dataclass(frozen=True, slots=True)
 class LentReading:
     """An account's part of a loan. `owed_usd6` is its part of the debt, `claimable_usd6` was repaid
-    and waits to be claimed.
+    and waits to be claimed. That includes its part of `unbooked_usd6`, which the waterfall has
+    assigned to the loan, and which the loan must first divide among its lenders.
     """
 
     cluster_id: ClusterId
@@ -303,3 +337,28 @@ class LentReading:
     owed_usd6: int
     claimable_usd6: int
     claimed_usd6: int
+    vault_shares: int
+    unbooked_usd6: int
+
+
+async def read_lent(
+    platform: Platform, cluster_id: ClusterId, loan: Address, lender: Address, at: At
+) -> LentReading:
+    facility = Facility(platform.client, loan)
+    (shares, supply, earned, claimed), state, tranches, name = await asyncio.gather(
+        asyncio.gather(
+            facility.balance_of(lender, block=at),
+            facility.read("totalSupply", block=at),
+            facility.read("earned", lender, block=at),
+            facility.claimed_usd6(lender, block=at),
+        ),
+        facility.loan(block=at),
+        platform.waterfall.tranches(cluster_id, block=at),
+        facility.name(block=at),
+    )
+    assigned = sum(tranche.assigned_usd6 for tranche in tranches if tranche.address == loan)
+    if unbooked := max(assigned - state.booked_usd6, 0):
+        # As `Facility._divide` does.
+        earned += shares * (((unbooked << _INDEX_FRACTION_BITS) + state.remainder) // supply)
+    owed, claimable = await facility.owed_usd6(shares, block=at), earned >> _INDEX_FRACTION_BITS
+    return LentReading(cluster_id, loan, name, owed, claimable, claimed, shares, unbooked)

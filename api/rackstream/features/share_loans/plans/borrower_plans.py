@@ -49,7 +49,7 @@ async def plan_borrowing(
     except ShareLoanRefused as refusal:
         # Somebody who repeats an interrupted command must not conclude that it failed.
         text = f"{refusal.message} {done_before or ''}".strip()
-        raise ShareLoanRefused(text, value=amount_usd6, limit=refusal.limit) from None
+        raise type(refusal)(text, value=amount_usd6, limit=refusal.limit) from None
     return replace(plan, done_before=done_before)
 
 
@@ -144,7 +144,7 @@ async def _shares_to_add(
             limit=limit_usd6,
         )
     if not await context.platform.identity.can_receive(wallet, block=NEXT_BLOCK):
-        raise ShareLoanRefused(words.not_attested(wallet))
+        raise words.LoanWalletNotAdmitted(words.not_attested(wallet, *loan))
     if rule := await context.why_not(loan.cluster_id, context.account, wallet, given):
         raise ShareLoanRefused(describe_rule(rule, "borrower", "loan wallet"))
     return int(given)

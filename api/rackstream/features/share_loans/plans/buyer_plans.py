@@ -69,6 +69,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         max_price,
         approval=approval,
         terms=await read_share_warnings(context.platform, loan.cluster_id),
+        invests_in=[loan.cluster_id],
         done_before=done_before,
     )
 

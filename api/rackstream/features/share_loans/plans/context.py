@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from rackstream.chain.contracts import ClusterShare, HolderDesk
 from rackstream.chain.explain import explain
@@ -126,14 +126,13 @@ class ShareLoanContext:
         function: str,
         *arguments: object,
         approval: Step | None = None,
-        terms: Sequence[str] = (),
-        done_before: str | None = None,
+        **fields: Any,
     ) -> Plan:
-        """The plan of a call. Until its approval is mined, the call is not simulated."""
+        """The plan of a call, with these `fields`. It is not simulated before its approval."""
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text)
-        return Plan.of(approval, action, terms=terms, done_before=done_before)
+        return Plan.of(approval, action, **fields)
 
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()

@@ -83,6 +83,7 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
         approval=await context.dollar_approval(offer.amount_usd6),
         terms=await read_share_warnings(context.platform, offer.cluster_id),
         done_before=next(same, None),
+        invests_in=[offer.cluster_id],
     )
 
 

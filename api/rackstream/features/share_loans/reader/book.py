@@ -136,6 +136,8 @@ class ShareLoanBook:
     standing: Groups[int, bytes, PostedLoanOffer] = field(default_factory=Groups)
     running: Groups[int, ShareLoanId, LoanHistory] = field(default_factory=Groups)
     parties: Groups[Address, ShareLoanId, None] = field(default_factory=Groups)
+    sales: Groups[Address, tuple[int, int], LoanEntry] = field(default_factory=Groups)
+    """The sales of collateral, by buyer and by borrower."""
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> Iterator[PostedLoanOffer]:
         """The open offers of one cluster, or of all."""
@@ -151,7 +153,7 @@ class ShareLoanBook:
         """The book after further events of OFFER_EVENTS, LENDER_EVENTS or LOAN_EVENTS."""
         book = ShareLoanBook(
             dict(self.offers), dict(self.loans), dict(self.owed_usd6),
-            Groups(self.standing), Groups(self.running), Groups(self.parties),
+            Groups(self.standing), Groups(self.running), Groups(self.parties), Groups(self.sales),
         )  # fmt: skip
         for entry in entries:
             book._apply(entry, self)
@@ -180,6 +182,8 @@ class ShareLoanBook:
                 loan = self.loans[loan_id] = replace(loan, entries=list(loan.entries))
             if name == "Borrowed":
                 loan = self._begin(loan_id, fields, entry.time)
+            for party in (fields["buyer"], fields["borrower"]) if name == "Sold" else ():
+                self.sales.edit(party)[entry.event.position] = entry
             # A loan wallet can pay out gifts without ever having had a loan.
             if loan is not None:
                 loan.record(entry)

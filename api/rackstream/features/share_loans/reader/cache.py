@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Final
 
 import structlog
@@ -24,7 +25,7 @@ from rackstream.features.share_loans.reader.positions import (
     ShareLoanReader,
 )
 from rackstream.features.share_loans.reader.share_value import ShareValue
-from rackstream.features.trades.reader import ShareOfferReader
+from rackstream.features.trades.reader import REAL_USD6, ShareOfferReader
 from rackstream.kit.caches import BLOCKS_KEPT, Turns, cached, in_time
 from rackstream.types import Address, ClusterId
 
@@ -42,7 +43,7 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's open offers and loans. The rate is of the covered offers that anyone can take."""
+    """A cluster's open offers and loans. At the rate, anyone can borrow REAL_USD6."""
 
     cluster_id: ClusterId
     offers: int
@@ -118,11 +119,9 @@ class ShareLoanCache:
 
         async def summary(cluster_id: int) -> ClusterLending:
             offers = await self.offers_in(block, cluster_id)
-            rates = (
-                funded.offer.terms.rate_bps
-                for funded in offers
-                if funded.covered_usd6 and funded.offer.terms.reserved_for is None
-            )
+            public = [one for one in offers if one.offer.terms.reserved_for is None]
+            depths = zip(public, accumulate(one.covered_usd6 for one in public), strict=True)
+            rates = (one.offer.terms.rate_bps for one, depth in depths if depth >= REAL_USD6)
             loans = len(book.running.of(cluster_id))
             return ClusterLending(ClusterId(cluster_id), len(offers), loans, next(rates, None))
 

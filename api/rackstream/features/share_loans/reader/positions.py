@@ -76,6 +76,7 @@ class LoanPosition:
         holder: The borrower or its replacement; None while that is frozen or blocked.
         shares: In the loan wallet; `frozen_shares` of them cannot move.
         uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
+        earned_usd6: All income of the loan wallet, collected or not.
         price_usd6: The present price of each of the `shares_for_sale`; 0 if there are none.
     """
 
@@ -87,6 +88,7 @@ class LoanPosition:
     shares: int
     frozen_shares: int
     uncollected_usd6: int
+    earned_usd6: int
     price_usd6: int
     shares_for_sale: int
 
@@ -188,8 +190,9 @@ class ShareLoanReader:
         else:
             phase = LoanPhase.CALLED if moment.time < stored.notice_ends_at else LoanPhase.AUCTION
         frozen = min(account.frozen, account.balance)
+        money = sum(waiting), account.claimed_usd6 + waiting[0]
         return LoanPosition(
-            loan, stored, phase, holder, debt, account.balance, frozen, sum(waiting), *sale
+            loan, stored, phase, holder, debt, account.balance, frozen, *money, *sale
         )
 
 

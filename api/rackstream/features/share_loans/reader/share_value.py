@@ -7,10 +7,17 @@ from dataclasses import dataclass
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import RATE_SCALE, Block, Cluster
+from rackstream.chain.views import (
+    RATE_SCALE,
+    Block,
+    Cluster,
+    ClusterSpec,
+    ClusterStatus,
+    WaterfallState,
+)
 from rackstream.domain.revenue.debt_service import hardware_value_down
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.features.loans.reader.loans import LoanReader
+from rackstream.features.loans.reader.loans import LoanReader, LoansReading
 from rackstream.features.trades.reader import ShareOfferReader, ShareTrade
 from rackstream.formatting import SECONDS_A_DAY, UNIT
 from rackstream.types import ClusterId, Epoch
@@ -21,8 +28,9 @@ class ShareValue:
     """Measures of the value of one whole share, rounded down.
 
     Attributes:
+        last_trade: The newest one of a real amount.
         month_usd6: The income of 30 days at the rate that streams now.
-        book_usd6: (hardware after depreciation + reserve − the cluster's loans) / shares, or 0.
+        book_usd6: As `book_value_down`.
     """
 
     last_trade: ShareTrade | None
@@ -47,41 +55,43 @@ class ShareValueReader:
         if cluster.share is None:
             return None
         share = ClusterShare(self._client, cluster.share)
-        supply, stream, trades, book_usd6 = await asyncio.gather(
+        supply, stream, last_trade, (spec, _), income, loans = await asyncio.gather(
             share.total_supply(block=at),
             share.stream_state(block=at),
-            self._offers.trades(cluster_id, at, 1),
-            self.book_usd6(cluster_id, cluster, block),
+            self._offers.last_real_trade(cluster_id, at),
+            self._registry.spec_at(cluster_id, epoch_at(block.time), block=at),
+            self._waterfall.state(cluster_id, block=at),
+            self._facilities.read(cluster_id, block),
         )
         if not supply:
             return None
         month = stream.rate_per_second * 30 * SECONDS_A_DAY * UNIT // (RATE_SCALE * supply)
-        return ShareValue(next(iter(trades), None), month, book_usd6)
+        book_usd6 = book_value_down(cluster, spec, income, loans, supply, block.time)
+        return ShareValue(last_trade, month, book_usd6)
 
-    async def book_usd6(self, cluster_id: ClusterId, cluster: Cluster, block: Block) -> int:
-        """The book value of a whole share, as in `ShareValue`; 0 if the cluster has no shares."""
-        if cluster.share is None:
-            return 0
-        supply, equity = await asyncio.gather(
-            ClusterShare(self._client, cluster.share).total_supply(block=block.number),
-            self._equity_usd6(cluster_id, cluster, block),
-        )
-        return max(equity, 0) * UNIT // supply if supply else 0
 
-    async def _equity_usd6(self, cluster_id: ClusterId, cluster: Cluster, block: Block) -> int:
-        state, (spec, _), financed = await asyncio.gather(
-            self._waterfall.state(cluster_id, block=block.number),
-            self._registry.spec_at(cluster_id, epoch_at(block.time), block=block.number),
-            self._facilities.read(cluster_id, block),
-        )
-        reserve = state.reserve_assigned - state.reserve_drawn
-        if financed:
-            return financed.value_usd6 + reserve - financed.financing.debt_usd6
+def book_value_down(
+    cluster: Cluster,
+    spec: ClusterSpec,
+    income: WaterfallState,
+    loans: LoansReading | None,
+    supply: int,
+    now: int,
+) -> int:
+    """A whole share's part of hardware after depreciation + reserve − loans, including those that
+    are still to be drawn. It is 0 without shares, and once the cluster is retired."""
+    if not supply or cluster.status is ClusterStatus.RETIRED:
+        return 0
+    equity = income.reserve_assigned - income.reserve_drawn
+    if loans:
+        equity += loans.value_usd6 - loans.financing.debt_usd6 - loans.undrawn_usd6
+    else:
         first = cluster.first_epoch
-        return reserve + hardware_value_down(
+        equity += hardware_value_down(
             spec.price_paid_usd6,
             accepted=1,
             planned=1,
-            age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
+            age_seconds=now - epoch_start(Epoch(first)) if first else 0,
             life_seconds=spec.depreciation_life_seconds,
         )
+    return max(equity, 0) * UNIT // supply

@@ -1,0 +1,91 @@
+"""`rackstream income`, with the claim that pays from all features."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.income.commands import income, owner_option
+from rackstream.kit.cli.options import ID, Wallet
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from rackstream.chain.contracts import ClusterShare
+    from rackstream.chain.signer import Sent
+    from rackstream.kit.cli.run import Run
+    from rackstream.types import Address, ClusterId
+
+__all__ = ["claim", "income"]
+
+_READ_SECONDS: Final = 120
+
+
+@income.sends("claim", signer="anybody; the money always goes to the holder or its payee")
+@click.option(
+    "--cluster",
+    "cluster_ids",
+    type=ID,
+    multiple=True,
+    help="Id of a cluster. Repeatable; default: all clusters.",
+)
+@owner_option
+@click.option(
+    "--assigned-to",
+    type=Wallet(),
+    metavar="PAYEE",
+    help="Pay out the income that the holder assigned to PAYEE instead.",
+)
+async def claim(
+    run: Run, cluster_ids: tuple[ClusterId, ...], owner: Address | None, assigned_to: Address | None
+) -> None:
+    """Pay out all that waits for an investor, from all clusters or from some.
+
+    That is income, the proceeds of a sale, loan payments, refunds and outbid bids.
+    """
+    from rackstream.chain.plan import Plan
+    from rackstream.errors import TransactionRefused
+    from rackstream.features.income.plans import claims
+    from rackstream.features.income.reader import newest_block
+    from rackstream.features.portfolios.account import AccountReader
+    from rackstream.features.portfolios.claims import paid_dues, plan_dues
+    from rackstream.formatting import price
+
+    platform, owner = run.platform, owner or run.address
+    shares = {number: await platform.share(number) for number in cluster_ids}
+    shares = shares or await claims.all_shares(platform)
+    if assigned_to is not None:
+        plan = await claims.plan_assigned_claims(platform, run.address, owner, assigned_to, shares)
+        if not _say_claims(run, await run.send(plan), shares, "AssignedIncomeClaimed"):
+            run.say(f"{assigned_to} has no income to claim that {owner} assigned", claims=[])
+        return
+    found = await claims.find_claims(platform, owner, shares)
+    accounts, reading = AccountReader(platform), await newest_block(platform)
+    dues = await plan_dues(accounts, reading, owner, cluster_ids or None, _READ_SECONDS)
+    for term in dues.terms:
+        run.warn(term)
+    terms = [claims.cannot_pay(found.refusals)] if found.refusals else []
+    sent = await run.send(Plan([*found.steps, *dues.steps], terms))
+    has_paid = _say_claims(run, sent, shares, "IncomeClaimed")
+    others = []
+    for kind, usd6 in paid_dues(sent.logs):
+        others.append({"kind": kind, "amountUsd6": usd6})
+        run.say(f"{price(usd6)} paid out: {kind}", otherPayments=others)
+    if refusals := {**found.refusals, **claims.skipped_claims(platform, sent.logs)}:
+        raise TransactionRefused(claims.cannot_pay(refusals), value=owner)
+    if not has_paid:
+        run.say(f"{owner} has no income to claim", claims=[])
+
+
+def _say_claims(run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], name: str) -> bool:
+    """Print the payments in the events with this name; False if there are none."""
+    from rackstream.formatting import price
+
+    claims = []
+    for cluster_id, share in shares.items():
+        for event in sent.events(share, name):
+            usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
+            claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
+            run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)
+    return bool(claims)

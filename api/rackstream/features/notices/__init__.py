@@ -1,0 +1,1 @@
+"""What investors must know about a cluster or their wallet, and by when."""

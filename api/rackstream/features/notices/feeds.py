@@ -1,0 +1,103 @@
+"""Writes notices as an Atom feed (RFC 4287) and as a calendar (RFC 5545)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+from uuid import UUID, uuid5
+from xml.etree.ElementTree import Element, SubElement, tostring
+
+from rackstream.features.notices.notice import Kind, Notice
+from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
+
+ALARMS: Final = ("P7D", "P2D", "PT3H")
+"""The times before a deadline at which a calendar reminds. Two days suit a delegation's three."""
+
+_PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
+"""These stay on their own day. Other notices without a deadline move along with today."""
+
+_LINE_OCTETS: Final = 75
+_ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})
+
+
+@dataclass(frozen=True, slots=True)
+class Feed:
+    """A wallet's notices at the second `now`. `id` must not depend on the server, so that entries
+    keep their ids. `path` is the wallet's page below `origin`."""
+
+    id: UUID
+    title: str
+    origin: str
+    path: str
+    now: int
+    notices: Sequence[Notice]
+
+    def atom(self) -> bytes:
+        feed = Element("feed", xmlns="http://www.w3.org/2005/Atom")
+        _add(feed, id=self.id.urn, title=self.title, updated=_time(self.now).isoformat())
+        _add(SubElement(feed, "author"), name="Rackstream")
+        SubElement(feed, "link", href=self.origin + self.path)
+        SubElement(feed, "link", rel="self", href=f"{self.origin}{self.path}/notices.atom")
+        for notice in self.notices:
+            entry = SubElement(feed, "entry")
+            updated = min(notice.since or self.now - self.now % SECONDS_A_DAY, self.now)
+            _add(entry, id=uuid5(self.id, notice.id).urn, title=notice.title)
+            _add(entry, updated=_time(updated).isoformat(), content=self._content(notice))
+            SubElement(entry, "link", href=self.origin + notice.action.path)
+            SubElement(entry, "category", term=notice.weight.name.lower())
+        return bytes(tostring(feed, encoding="utf-8", xml_declaration=True))
+
+    def calendar(self) -> bytes:
+        name = self.title.translate(_ESCAPES)
+        lines = [
+            *("BEGIN:VCALENDAR", "VERSION:2.0", "PRODID:-//Rackstream//Notices//EN"),
+            *(f"NAME:{name}", f"X-WR-CALNAME:{name}"),
+            *("REFRESH-INTERVAL;VALUE=DURATION:PT1H", "X-PUBLISHED-TTL:PT1H"),
+            # A calendar must have a component, also while there are no notices.
+            *("BEGIN:VTIMEZONE", "TZID:UTC", "BEGIN:STANDARD", "DTSTART:19700101T000000"),
+            *("TZOFFSETFROM:+0000", "TZOFFSETTO:+0000", "END:STANDARD", "END:VTIMEZONE"),
+            *(line for notice in self.notices for line in self._event(notice)),
+            "END:VCALENDAR",
+        ]
+        return b"".join(map(_folded, lines))
+
+    def _event(self, notice: Notice) -> Iterator[str]:
+        title = notice.title.translate(_ESCAPES)
+        yield from ("BEGIN:VEVENT", f"UID:{uuid5(self.id, notice.id)}")
+        yield f"DTSTAMP:{_time(self.now):%Y%m%dT%H%M%SZ}"
+        if notice.deadline:
+            yield f"DTSTART:{_time(notice.deadline):%Y%m%dT%H%M%SZ}"
+        else:
+            day = notice.since if notice.kind in _PAST else None
+            yield f"DTSTART;VALUE=DATE:{_time(day or self.now):%Y%m%d}"
+        yield from (f"SUMMARY:{title}", f"DESCRIPTION:{self._content(notice).translate(_ESCAPES)}")
+        yield from (f"URL:{self.origin}{notice.action.path}", "TRANSP:TRANSPARENT")
+        for before in ALARMS if notice.deadline else ():
+            yield from ("BEGIN:VALARM", "ACTION:DISPLAY", f"DESCRIPTION:{title}")
+            yield from (f"TRIGGER:-{before}", "END:VALARM")
+        yield "END:VEVENT"
+
+    def _content(self, notice: Notice) -> str:
+        deadline = f"\nDeadline: {utc(notice.deadline)}" if notice.deadline else ""
+        return f"{notice.text}{deadline}\n{notice.action.label}: {self.origin}{notice.action.path}"
+
+
+def _add(parent: Element, **texts: str) -> None:
+    for name, text in texts.items():
+        SubElement(parent, name).text = text
+
+
+def _time(second: int) -> datetime:
+    return datetime.fromtimestamp(min(second, LAST_DATE), UTC)
+
+
+def _folded(line: str) -> bytes:
+    """A content line, continued after 75 octets, but never within a character."""
+    parts = [b""]
+    for octets in map(str.encode, line):
+        if len(parts[-1]) + len(octets) > _LINE_OCTETS:
+            parts.append(b" ")
+        parts[-1] += octets
+    return b"\r\n".join([*parts, b""])

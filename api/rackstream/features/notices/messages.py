@@ -1,0 +1,215 @@
+"""Turns readings of a cluster into notices. It reads nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.views import ClusterStatus, cluster_spec
+from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.features.auctions.messages import describe_per_share
+from rackstream.features.auctions.reader import Sale, Stage
+from rackstream.features.clusters.governance import ProposalState
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.loans.messages.calls import describe_call
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.offerings.reader.offerings import OfferingReading
+from rackstream.features.offerings.reader.pending_calls import PendingCall
+from rackstream.features.votes.messages import describe_objection, short_id
+from rackstream.features.votes.reader import Votes
+from rackstream.formatting import SECONDS_A_DAY, dollars, percent, price, utc
+from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
+
+_COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
+    "tariff_usd6_per_kwh": ("the price of a kWh", price),
+    "contracted_rate_usd6_per_gpu_hour": ("the operator’s rate for a GPU-hour", price),
+    "pue_bps": ("the energy charged for each kWh that the GPUs use", lambda bps: percent(bps, BPS)),
+    "gpu_max_power_watts": ("the power limit of a GPU", "{} W".format),
+    "gpu_count": ("the number of GPUs", str),
+    "reserve_share_bps": ("the reserve’s part of the income", lambda bps: percent(bps, BPS)),
+    "reserve_target_usd6": ("the reserve’s target", price),
+}
+"""The fields of a specification whose rise leaves less for holders, with their format."""
+
+_SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
+"""The first kind says nothing new beside the second."""
+
+
+def _see(cluster_id: int, label: str, page: str, command: str) -> Action:
+    return Action(label, f"/cluster/{cluster_id}{page}", f"rackstream {command} {cluster_id}")
+
+
+def without_superseded(notices: Sequence[Notice]) -> list[Notice]:
+    kinds = {notice.kind for notice in notices}
+    return [notice for notice in notices if _SUPERSEDED.get(notice.kind) not in kinds]
+
+
+def of_state(cluster: ClusterReading) -> Iterator[Notice]:
+    """The cluster's status, and the state of its figures."""
+    status, reports = cluster.registered.status, cluster.reports
+    action = _see(cluster.id, "See the cluster", "", "cluster view")
+    if status is ClusterStatus.RETIRED:
+        text = "This cluster is retired: it earns nothing more, and its shares are not traded."
+        yield Notice(Kind.RETIRED, Weight.WARNING, cluster.id, text, action, since=_end(cluster))
+        return
+    if status is ClusterStatus.SUSPENDED:
+        text = "This cluster is suspended: it gets no new leases or loans, so its income can fall."
+        yield Notice(Kind.SUSPENDED, Weight.WARNING, cluster.id, text, action)
+    action = _see(cluster.id, "See the last measured hours", "#machine", "cluster uptime")
+    epoch = reports.meters.epoch or cluster.registered.first_epoch - 1
+    held = "the highest possible running cost is held back from its income"
+    if reports.is_disputed:
+        text = f"Figures of this cluster are disputed: until the arbiter has decided, {held}."
+        yield Notice(Kind.DISPUTED, Weight.WARNING, cluster.id, text, action, key=epoch)
+    if reports.is_stale and status >= ClusterStatus.LIVE:
+        since = epoch_end(Epoch(epoch))
+        text = f"No new figures since {utc(since)}: nobody knows what the GPUs did, and {held}."
+        yield Notice(Kind.STALE, Weight.WARNING, cluster.id, text, action, since=since, key=epoch)
+
+
+def _end(cluster: ClusterReading) -> int | None:
+    last = cluster.registered.last_epoch
+    return epoch_end(Epoch(last)) if cluster.registered.first_epoch and last else None
+
+
+def of_scheduled_spec(cluster: ClusterReading, values: Sequence[Any], at: int) -> Iterator[Notice]:
+    """A specification that takes effect at the second `at`, if it raises costs."""
+    spec = cluster_spec(values)
+    rises = [
+        f"{name} rises from {written(before)} to {written(after)}"
+        for field, (name, written) in _COSTS.items()
+        if (before := getattr(cluster.spec, field)) < (after := getattr(spec, field))
+    ]
+    if rises:
+        text = f"On {utc(at)}, {', and '.join(rises)}, which is paid before holders."
+        action = _see(cluster.id, "Sell before then, if you disagree", "/market", "trade list")
+        yield Notice(Kind.COST_RISE, Weight.WARNING, cluster.id, text, action, at, key=at)
+
+
+def of_reserve_draw(event: DecodedEvent, at: int) -> Notice:
+    fields, cluster_id = event.fields, event.fields["clusterId"]
+    text = (
+        f"On {utc(at)} the trustee paid {dollars(fields['amountUsd6'])} from the reserve for new"
+        f" hardware to {fields['payee']}, and income fills the reserve again before holders get it."
+    )
+    action, key = _see(cluster_id, "See the reserve", "#spec", "cluster view"), fields["totalUsd6"]
+    return Notice(Kind.RESERVE_DRAW, Weight.INFO, cluster_id, text, action, since=at, key=key)
+
+
+def of_offering(offering: OfferingReading) -> Iterator[Notice]:
+    if offering.state is OfferingState.FAILED:
+        text = "This cluster will not be built: subscribers get back what is still in escrow."
+        action = _see(offering.cluster_id, "See where the money is", "/offering", "offering view")
+        yield Notice(Kind.FAILED_OFFERING, Weight.ALERT, offering.cluster_id, text, action)
+
+
+def of_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iterator[Notice]:
+    """`at` is the second from which the registrar has announced to replace the issuer."""
+    if is_replaced or at:
+        verb = f"can replace, from {utc(at)} on," if at else "has replaced"
+        text = (
+            f"The registrar {verb} the contract that issues this cluster’s shares (its Vehicle),"
+            " which ends the offering’s limits, the holders’ vote and the lenders’ enforcement."
+        )
+        action = _see(cluster_id, "See the terms at stake", "/offering", "offering view")
+        kind = Kind.VEHICLE_REPLACED
+        yield Notice(kind, Weight.ALERT, cluster_id, text, action, at, key=at or "")
+
+
+def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
+    cluster_id = reading.cluster_id
+    action = _see(cluster_id, "See the loans", "/loans", "loan view")
+    for rank, loan in enumerate(reading.loans, start=1):
+        terms = loan.state.terms
+        since = (now - loan.late_seconds) // EPOCH_SECONDS * EPOCH_SECONDS
+        # Each payment moves `since`. A loan that is late again a period later gets a new id.
+        key = f"{rank}-{(now - loan.late_seconds - loan.state.starts_at) // PERIOD_SECONDS}"
+        ends = since + terms.grace_seconds
+        if loan.is_in_default:
+            text = (
+                f"A loan of this cluster is in default (loan {rank}): unless it is repaid, its"
+                " lenders can have the cluster auctioned, and holders may get nothing."
+            )
+            cure = _see(cluster_id, "See what curing it costs", "/auction", "auction view")
+            step = action if reading.old_risks else cure
+            yield Notice(Kind.DEFAULT, Weight.ALERT, cluster_id, text, step, since=ends, key=key)
+        elif loan.late_seconds >= SECONDS_A_DAY:
+            text = (
+                f"The cluster is behind with loan {rank}: holders get no income until it catches"
+                f" up, and from {utc(ends)} on it is in default."
+            )
+            yield Notice(Kind.LATE_LOAN, Weight.WARNING, cluster_id, text, action, ends, since, key)
+        if loan.lendable_usd6:
+            text = (
+                f"The cluster is borrowing up to {dollars(terms.principal_usd6)} at"
+                f" {percent(terms.rate_bps, BPS)} a year (loan {rank}), which is repaid before"
+                " holders get income."
+            )
+            key = f"{rank}-{terms.lend_until}"
+            yield Notice(Kind.NEW_LOAN, Weight.INFO, cluster_id, text, action, key=key)
+
+
+def of_calls(
+    cluster_id: ClusterId, calls: Iterable[PendingCall], debts: Mapping[Address, int], now: int
+) -> Iterator[Notice]:
+    """The calls that need no further consent. `debts` has the debt of each loan."""
+    action = _see(cluster_id, "See the change", "/loans#consents", "consent list")
+    for call in calls:
+        if call.ready_at is not None:
+            deadline = call.ready_at if call.ready_at > now else None
+            when = f"from {utc(deadline)} on" if deadline else "at any time"
+            title = describe_call(call.data, call.target, debts).title
+            text = f"This change is agreed, and can be made {when}: {title}."
+            kind = Kind.NEW_LOAN if call.target in debts else Kind.RUNNING_NOTICE
+            key = call.id.hex()[:16]
+            yield Notice(kind, Weight.WARNING, cluster_id, text, action, deadline, key=key)
+
+
+def of_votes(votes: Votes, now: int) -> Iterator[Notice]:
+    """The open proposals, and the objections that are due. A proposal's key is its short id."""
+    cluster_id = votes.seat.cluster_id
+    for proposal in votes.proposals:
+        key, page = short_id(proposal.id), f"/votes#proposal{proposal.hex_id[2:18]}"
+        titles = "; ".join(decision.title for decision in proposal.decisions)
+        begins, ends = proposal.snapshot_at, proposal.ends_at
+        if proposal.state is ProposalState.PENDING:
+            text = f"Only shares that are delegated by {utc(begins)} can vote on: {titles}."
+            action = _see(cluster_id, "Delegate", page, "vote delegate")
+            yield Notice(Kind.DELEGATION, Weight.WARNING, cluster_id, text, action, begins, key=key)
+        if proposal.state in (ProposalState.PENDING, ProposalState.ACTIVE):
+            text = f"Holders vote from {utc(begins)} to {utc(ends)} on: {titles}."
+            action = _see(cluster_id, "See the proposal, and vote", page, "vote list")
+            yield Notice(Kind.VOTE, Weight.WARNING, cluster_id, text, action, ends, key=key)
+    for due in votes.due_objections(now):
+        key, deadline = due.call.id.hex()[:16], due.lapses_at or due.call.ready_at
+        page = f"/votes#{'objection' if due.lapses_at else 'call'}{key}"
+        text, action = describe_objection(due), _see(cluster_id, "Object", page, "vote list")
+        yield Notice(Kind.OBJECTION, Weight.ALERT, cluster_id, text, action, deadline, key=key)
+
+
+def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
+    stage = sale.stage(now)
+    if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):
+        return
+    bid = dollars(sale.bids[0].amount_usd6)
+    each = describe_per_share(sale.division, cluster.share.supply if cluster.share else 0)
+    action = _see(cluster.id, "See the bids", "/auction", "auction view")
+    if sale.lot is None:
+        text = (
+            f"This cluster was sold for {bid} and earns nothing more: its lenders get"
+            f" {dollars(sale.division.lenders_usd6)}, and holders {each}."
+        )
+        yield Notice(Kind.SOLD, Weight.ALERT, cluster.id, text, action, since=_end(cluster))
+        return
+    ends = sale.lot.ends_at if stage is Stage.BIDDING else None
+    until = f" until {utc(ends)}" if ends else ", and bidding has ended"
+    text = (
+        f"This cluster is being auctioned{until}: a sale ends its income, and the leading bid of"
+        f" {bid} would leave holders {each}."
+    )
+    since = sale.bids[-1].at
+    yield Notice(Kind.AUCTION, Weight.ALERT, cluster.id, text, action, ends, since, sale.number)

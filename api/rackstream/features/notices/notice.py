@@ -1,0 +1,108 @@
+"""A notice, and its wording in lists and confirmations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import IntEnum, StrEnum
+from typing import NamedTuple
+
+from rackstream.formatting import LAST_DATE
+from rackstream.types import ClusterId
+
+
+class Weight(IntEnum):
+    """ALERT: money is being lost or taken. WARNING: that can follow, or the reader must act."""
+
+    INFO = 0
+    WARNING = 1
+    ALERT = 2
+
+
+class Kind(StrEnum):
+    """The subject of a notice. Its value is the notice's title, and its mark in lists."""
+
+    LATE_LOAN = "Late loan"
+    DEFAULT = "In default"
+    AUCTION = "Being auctioned"
+    SOLD = "Sold"
+    RETIRED = "Retired"
+    FAILED_OFFERING = "Offering failed"
+    STALE = "Stale figures"
+    DISPUTED = "Disputed figures"
+    SUSPENDED = "Suspended"
+    COST_RISE = "Costs will rise"
+    DELEGATION = "Delegate to vote"
+    VOTE = "Vote"
+    OBJECTION = "Objection needed"
+    RUNNING_NOTICE = "Change announced"
+    NEW_LOAN = "New loan"
+    RESERVE_DRAW = "Reserve spent"
+    VEHICLE_REPLACED = "Vehicle replaced"
+    CALLED_LOAN = "Your loan is called"
+    FREEZE = "Shares frozen"
+    FORCED_TRANSFER = "Forced transfer"
+    RECOVERY = "Wallet recovery"
+    ADMISSION = "Admission ends"
+    WITHDRAWAL = "Time to withdraw"
+    MONEY_WAITING = "Money waiting"
+
+
+class Action(NamedTuple):
+    """The next step: a link's label, the path of its page, and the same as a command."""
+
+    label: str
+    path: str
+    command: str
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """One thing to know. Times are Unix seconds.
+
+    Attributes:
+        cluster_id: None if it concerns the wallet in all clusters.
+        text: One sentence, without text that strangers have chosen.
+        since: Its start, if the chain says so.
+        key: Tells it from others of its kind and cluster, also from earlier ones.
+    """
+
+    kind: Kind
+    weight: Weight
+    cluster_id: ClusterId | None
+    text: str
+    action: Action
+    deadline: int | None = None
+    since: int | None = None
+    key: object = ""
+
+    @property
+    def code(self) -> str:
+        return self.kind.name.lower().replace("_", "-")
+
+    @property
+    def id(self) -> str:
+        """It stays the same for as long as the notice stands."""
+        return f"{self.cluster_id or 0}-{self.code}-{self.key}".removesuffix("-")
+
+    @property
+    def title(self) -> str:
+        return f"Cluster {self.cluster_id}: {self.kind}" if self.cluster_id else str(self.kind)
+
+    @property
+    def term(self) -> str:
+        """The notice in a confirmation. A page has each "Warning" acknowledged."""
+        return f"{'Warning' if self.weight else 'Note'}: {self.title}. {self.text}"
+
+    def __str__(self) -> str:
+        return f"{self.term} {self.action.label}: `{self.action.command}`"
+
+
+def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
+    """The heaviest first, then by deadline."""
+    return sorted(notices, key=lambda notice: (-notice.weight, notice.deadline or LAST_DATE))
+
+
+def marks(notices: Iterable[Notice]) -> list[Kind]:
+    """The kinds that a list shows beside a cluster."""
+    return list(dict.fromkeys(notice.kind for notice in notices if notice.weight))

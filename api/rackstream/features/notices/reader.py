@@ -1,0 +1,152 @@
+"""Lists a cluster's notices. The rules behind them are those of the other features' readers.
+
+`portfolios/notices.py` adds the notices of one wallet.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.telemetry.epochs import epoch_start
+from rackstream.features.auctions.reader import AuctionReader
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.income.reader import newest_block
+from rackstream.features.loans.reader.cache import LoanCache
+from rackstream.features.notices import messages
+from rackstream.features.notices.notice import Notice, by_urgency
+from rackstream.features.offerings.contract import first_block
+from rackstream.features.offerings.reader.offerings import (
+    OfferingCache,
+    OfferingReading,
+    unless_broken,
+)
+from rackstream.features.votes.reader import VoteReader
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.kit.caches import BLOCKS_KEPT, cached
+from rackstream.types import ClusterId
+
+NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
+"""For how long a draw on the reserve stays a notice."""
+
+_PARALLEL: Final = 16
+
+
+class NoticeReader:
+    """Reads each cluster once for a block. Pages share its readers.
+
+    Its methods raise UnknownCluster, Unavailable or ChainError.
+    """
+
+    def __init__(self, platform: Platform) -> None:
+        self._platform = platform
+        self.offerings = OfferingCache(platform)
+        self.loans = LoanCache(platform)
+        self.votes = VoteReader(platform)
+        self.auctions = AuctionReader(platform)
+        self._draws = FollowedEvents(
+            platform.waterfall, ["ReserveDrawn"], platform.block_of("Waterfall")
+        )
+        self._schedules: FollowedEvents | None = None
+        if platform.deployment.find("Authority"):
+            names = ["OperationScheduled"]
+            self._schedules = FollowedEvents(platform.authority, names, first_block(platform))
+
+    async def of_clusters(
+        self, reading: BlockReader, cluster_ids: Iterable[int]
+    ) -> dict[int, list[Notice]]:
+        """As `of_cluster`, by cluster."""
+        ids = sorted(set(cluster_ids))
+        found = await map_concurrently(lambda one: self.of_cluster(reading, one), ids, _PARALLEL)
+        return dict(zip(ids, found, strict=True))
+
+    async def terms(self, cluster_ids: Iterable[int]) -> list[str]:
+        """The notices at the newest block, for a confirmation."""
+        found = await self.of_clusters(await newest_block(self._platform), cluster_ids)
+        return [notice.term for notices in found.values() for notice in notices]
+
+    async def of_cluster(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
+        """The cluster's notices, the most urgent first."""
+        block, cluster_id = reading.block, reading.known(cluster_id)
+        cluster, offering, (spec, from_epoch) = await asyncio.gather(
+            reading.cluster(cluster_id),
+            self.offerings.at(block, cluster_id),
+            self._registered(block, "scheduledSpec", cluster_id),
+        )
+        notices = [*messages.of_state(cluster), *await self._reserve_draws(cluster, block)]
+        if epoch_start(from_epoch) > block.time:
+            notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
+        if offering is not None:
+            financing = self._of_financing(reading, cluster, offering)
+            notices += await unless_broken(financing, cluster_id) or ()
+        return by_urgency(messages.without_superseded(notices))
+
+    async def _of_financing(
+        self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading
+    ) -> list[Notice]:
+        block, vehicle = reading.block, offering.totals.vehicle
+        loans, calls, votes, sale, issuer, replaced_at = await asyncio.gather(
+            self.loans.loans(reading, cluster.id),
+            self.loans.pending_calls(reading, cluster.id),
+            self.votes.votes(cluster.id, block),
+            self.auctions.sale(cluster.id, block),
+            self._registered(block, "issuerOf", cluster.id),
+            self._replacements(block),
+        )
+        notices = list(messages.of_sale(cluster, sale, block.time)) if sale else []
+        if cluster.registered.status is ClusterStatus.RETIRED:
+            return notices
+        return [
+            *notices,
+            *messages.of_offering(offering),
+            *messages.of_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id)),
+            *(messages.of_loans(loans, block.time) if loans else ()),
+            *messages.of_calls(cluster.id, calls, loans.debts_usd6 if loans else {}, block.time),
+            *(messages.of_votes(votes, block.time) if votes else ()),
+        ]
+
+    @cached()
+    async def _registered(self, block: Block, view: str, cluster_id: ClusterId) -> Any:
+        return await self._platform.registry.read(view, cluster_id, block=block.number)
+
+    async def _reserve_draws(self, cluster: ClusterReading, block: Block) -> list[Notice]:
+        events = await self._draws_until(block) if cluster.income.reserve_drawn else []
+        return [
+            messages.of_reserve_draw(event, at)
+            for event in events
+            if event.fields["clusterId"] == cluster.id
+            and (at := await self._draws.time_of(event)) > block.time - NEWS_SECONDS
+        ]
+
+    @cached(BLOCKS_KEPT)
+    async def _draws_until(self, block: Block) -> list[DecodedEvent]:
+        return await self._draws.until(block.number)
+
+    @cached(BLOCKS_KEPT)
+    async def _replacements(self, block: Block) -> dict[int, int]:
+        """By cluster, the second from which the registrar can replace its issuer, as announced."""
+        platform, found = self._platform, {}
+        events = await self._schedules.until(block.number) if self._schedules else []
+        for operation, cluster_id in self._announced(events):
+            # It is 0 once the operation is executed, cancelled or expired.
+            if at := await platform.authority.read("getSchedule", operation, block=block.number):
+                found[cluster_id] = at
+        return found
+
+    def _announced(self, events: Iterable[DecodedEvent]) -> Iterator[tuple[bytes, int]]:
+        registry = self._platform.registry
+        selector = registry.abi.functions["replaceIssuer"].selector
+        for fields in (event.fields for event in events):
+            if fields["target"] == registry.address and fields["data"].startswith(selector):
+                yield fields["operationId"], int.from_bytes(fields["data"][4:36])
+
+
+async def read_terms(platform: Platform, cluster_ids: Iterable[int]) -> list[str]:
+    """`NoticeReader.terms` for a command."""
+    return await NoticeReader(platform).terms(cluster_ids)

@@ -1,0 +1,27 @@
+"""The REST route of a cluster's notices, and their templates."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request, Response
+
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.notices.notice import marks
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
+from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import site_of
+
+routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
+
+
+@routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "What its investors must know", 404)
+async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Response:
+    """Show them to anybody who is about to put money into the cluster."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    notices = await site.get(NoticeReader).of_cluster(reading, cluster_id)
+    return answer(request, notices_answer(reading.block, notices))

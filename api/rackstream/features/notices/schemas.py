@@ -1,0 +1,47 @@
+"""JSON models of notices, for the REST API and for `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from pydantic import Field
+
+from rackstream.chain.views import Block
+from rackstream.features.notices.notice import Notice
+from rackstream.schemas import AnswerBlock, Model, answer_block
+
+
+class ListedNotice(Model):
+    id: str = Field(description="The same for as long as the notice stands.")
+    kind: str = Field(description="Such as `late-loan`. Later releases can add kinds.")
+    weight: Literal["info", "warning", "alert"]
+    cluster_id: int | None = Field(description="Null if it concerns the wallet in all clusters.")
+    title: str
+    text: str
+    deadline: int | None
+    action: str
+    path: str = Field(description="The page for the action, on this server.")
+    command: str
+
+
+class NoticesAnswer(Model):
+    block: AnswerBlock
+    notices: list[ListedNotice] = Field(description="The heaviest first, then by deadline.")
+
+
+def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:
+    return [
+        ListedNotice.from_record(
+            notice,
+            notice.action,
+            kind=notice.code,
+            weight=notice.weight.name.lower(),
+            action=notice.action.label,
+        )
+        for notice in notices
+    ]
+
+
+def notices_answer(block: Block, notices: Iterable[Notice]) -> NoticesAnswer:
+    return NoticesAnswer(block=answer_block(block), notices=listed_notices(notices))

@@ -1,0 +1,223 @@
+"""Reads all that an account has in the clusters: shares, subscriptions, loans and leases."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import partial
+from typing import Final
+
+from rackstream.chain.contracts import CapitalProceeds
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.clusters.reader.figures import cluster_page
+from rackstream.features.income.reader import PortfolioPage, portfolio_page
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.loans.reader.loans import LentReading, read_lent
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.features.offerings.contract import first_block
+from rackstream.features.offerings.messages import OfferingPage, SubscriptionRow
+from rackstream.features.offerings.reader.offerings import unless_broken
+from rackstream.features.portfolios import ledger
+from rackstream.features.portfolios.investor_book import Investments, InvestorBook
+from rackstream.features.share_loans.reader.cache import ShareLoanCache
+from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.trades.reader import TradeCache
+from rackstream.kit.caches import Turns, cached
+from rackstream.types import Address, ClusterId
+
+_PARALLEL: Final = 32
+
+
+class DueKind(StrEnum):
+    """Money besides income that a claim pays."""
+
+    PROCEEDS = "proceeds of the hardware"
+    LOAN = "loan payments"
+    REFUND = "a refund"
+    BID = "an outbid bid"
+    LEASE_REFUND = "refunds of rent"
+    SHARE_LOAN = "repayments of loans against shares"
+
+
+@dataclass(frozen=True, slots=True)
+class Due:
+    """`cluster_id` is None for payments that the stablecoin refused earlier."""
+
+    kind: DueKind
+    cluster_id: ClusterId | None
+    usd6: int
+
+
+@dataclass(frozen=True)
+class AccountReading:
+    """An account at a block.
+
+    Attributes:
+        borrowed: The loans against shares of all its investor's wallets, also repaid ones.
+        proceeds_usd6: By retired cluster, its part of the proceeds, claimed or not.
+        entries: Oldest first.
+        dues: Without the money that a freeze holds.
+    """
+
+    block: Block
+    page: PortfolioPage
+    subscriptions: Sequence[SubscriptionRow]
+    loans: Sequence[LentReading]
+    borrowed: Sequence[LoanPosition]
+    leases: Sequence[GpuLease]
+    proceeds_usd6: Mapping[ClusterId, int]
+    entries: Sequence[ledger.LedgerEntry]
+    dues: Sequence[Due]
+
+    @property
+    def owner(self) -> Address:
+        return self.page.owner
+
+    @property
+    def due_usd6(self) -> int:
+        return sum(due.usd6 for due in self.dues)
+
+    @property
+    def own_loans(self) -> list[LoanPosition]:
+        return _own(self.borrowed, self.owner)
+
+
+class AccountReader:
+    """Reads each account once for a block. Pages share its readers.
+
+    Its methods raise the errors of `ChainClient.request`, or Busy if too many accounts are read.
+    """
+
+    def __init__(self, platform: Platform) -> None:
+        self.platform = platform
+        self.notices = NoticeReader(platform)
+        self.trades = TradeCache(platform)
+        self.share_loans = ShareLoanCache(platform, self.trades.reader)
+        self.leases = LeaseCache(platform)
+        offering = self.notices.offerings.reader.contract
+        self._book = None if offering is None else InvestorBook(offering, first_block(platform))
+        self._turns = Turns()
+
+    async def read(self, reading: BlockReader, owner: Address) -> AccountReading:
+        block = reading.block
+        holdings, (subscriptions, loans), borrowed, leases, entries = await asyncio.gather(
+            reading.holdings(owner),
+            self._financing(reading, owner),
+            self._borrowed(block, owner),
+            self.leases.leases_of(block, owner),
+            self.entries(block, owner),
+        )
+        page = portfolio_page(owner, holdings, block.time)
+        wallets = {(row.cluster.reading.id, owner) for row in page.rows}
+        wallets |= {
+            (one.history.id.cluster_id, one.history.wallet) for one in _own(borrowed, owner)
+        }
+        clusters = await reading.by_id(
+            [*(key for key, _ in wallets), *(o.cluster_id for o in loans)]
+        )
+        proceeds, dues = dict[ClusterId, int](), list(_financing_dues(subscriptions, loans))
+        for cluster_id, wallet in sorted(wallets):
+            if clusters[cluster_id].registered.status is ClusterStatus.RETIRED:
+                paid, claimable = await self._proceeds(block, cluster_id, wallet)
+                proceeds[cluster_id] = proceeds.get(cluster_id, 0) + paid + claimable
+                dues.append(Due(DueKind.PROCEEDS, cluster_id, claimable if wallet == owner else 0))
+        dues += await map_concurrently(partial(self._outbid, block, owner), clusters, _PARALLEL)
+        dues += await self._deferred(block, owner)
+        frozen = {row.cluster.reading.id for row in page.rows if row.is_frozen}
+        ready = [due for due in dues if due.usd6 and due.cluster_id not in frozen]
+        return AccountReading(
+            block, page, subscriptions, loans, borrowed, leases, proceeds, entries, ready
+        )
+
+    @cached()
+    async def entries(self, block: Block, owner: Address) -> list[ledger.LedgerEntry]:
+        """The account's ledger, oldest first."""
+        trades, loans, financing = await asyncio.gather(
+            self.trades.book(block), self.share_loans.book(block), self._invested(block, owner)
+        )
+        entries = [
+            *ledger.of_trades(owner, await self.trades.reader.trades_of(trades, owner)),
+            *ledger.of_collateral(owner, loans),
+        ]
+        for cluster_id, event, time in financing.events if financing else ():
+            if offering := await self.notices.offerings.at(block, cluster_id):
+                price_usd6 = offering.terms.price_usd6
+                entries.append(ledger.of_financing(event, time, cluster_id, price_usd6))
+        return sorted(entries, key=lambda entry: entry.time)
+
+    @cached()
+    async def _invested(self, block: Block, owner: Address) -> Investments | None:
+        return await self._book.of(owner, block.number) if self._book else None
+
+    async def _financing(
+        self, reading: BlockReader, owner: Address
+    ) -> tuple[list[SubscriptionRow], list[LentReading]]:
+        block, offerings = reading.block, self.notices.offerings
+
+        async def subscription(cluster_id: ClusterId) -> SubscriptionRow | None:
+            offering, cluster, found = await asyncio.gather(
+                offerings.at(block, cluster_id),
+                cluster_page(reading, cluster_id),
+                offerings.reader.subscription(cluster_id, owner, block.number),
+            )
+            page = offering and OfferingPage(offering, cluster, block.time)
+            return SubscriptionRow(page, found) if page and found else None
+
+        async def lent(loan: tuple[ClusterId, Address]) -> LentReading:
+            return await read_lent(self.platform, *loan, owner, block.number)
+
+        if (invested := await self._invested(block, owner)) is None:
+            return [], []
+        async with self._turns.take():
+            subscriptions, loans = await asyncio.gather(
+                map_concurrently(subscription, invested.clusters, _PARALLEL),
+                map_concurrently(lent, invested.facilities, _PARALLEL),
+            )
+        return list(filter(None, subscriptions)), loans
+
+    async def _borrowed(self, block: Block, owner: Address) -> list[LoanPosition]:
+        loans = await self.share_loans.loans_of(block, owner)
+        return await self.share_loans.positions(block, loans.borrowed)
+
+    async def _proceeds(self, block: Block, cluster_id: int, wallet: Address) -> tuple[int, int]:
+        """The proceeds that were paid, and those that can be claimed."""
+        read = partial(self.platform.get(CapitalProceeds).read, block=block.number)
+        paid, claimable = await asyncio.gather(
+            read("capitalPaidUsd6", cluster_id, wallet),
+            read("claimableCapitalUsd6", cluster_id, wallet),
+        )
+        return paid, claimable
+
+    async def _outbid(self, block: Block, owner: Address, number: int) -> Due:
+        cluster_id, sale = ClusterId(number), None
+        if await self.notices.offerings.at(block, cluster_id):
+            sale = await unless_broken(self.notices.auctions.sale(cluster_id, block), cluster_id)
+        return Due(DueKind.BID, cluster_id, sale.refundable_usd6.get(owner, 0) if sale else 0)
+
+    async def _deferred(self, block: Block, owner: Address) -> list[Due]:
+        rents, loans = await self.leases.leases(block), await self.share_loans.book(block)
+        return [
+            Due(DueKind.LEASE_REFUND, None, rents.owed_usd6.get(owner, 0)),
+            Due(DueKind.SHARE_LOAN, None, loans.owed_usd6.get(owner, 0)),
+        ]
+
+
+def _own(loans: Sequence[LoanPosition], owner: Address) -> list[LoanPosition]:
+    """The loans of this wallet, and of lost ones that it has replaced."""
+    return [loan for loan in loans if (loan.holder or loan.history.id.borrower) == owner]
+
+
+def _financing_dues(
+    subscriptions: Sequence[SubscriptionRow], loans: Sequence[LentReading]
+) -> Iterator[Due]:
+    for row in subscriptions:
+        yield Due(DueKind.REFUND, row.reading.cluster_id, row.reading.refundable_usd6)
+    for cluster_id in sorted({loan.cluster_id for loan in loans}):
+        usd6 = sum(loan.claimable_usd6 for loan in loans if loan.cluster_id == cluster_id)
+        yield Due(DueKind.LOAN, cluster_id, usd6)

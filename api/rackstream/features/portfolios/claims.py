@@ -1,0 +1,86 @@
+"""Plans the part of a claim that is not income: proceeds, loan payments, refunds, outbid bids."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from rackstream.chain.abi import contract_abi
+from rackstream.chain.explain import explain
+from rackstream.chain.plan import Plan, Step
+from rackstream.chain.simulation import simulate
+from rackstream.chain.views import Log
+from rackstream.errors import Conflict, ContractReverted
+from rackstream.features.auctions.plans import withdraw
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.plans.claims import plan_proceeds_claim
+from rackstream.features.leases.plans import plan_refund_payout
+from rackstream.features.loans.plans import lending
+from rackstream.features.offerings.plans import refund
+from rackstream.features.portfolios.account import AccountReader, Due, DueKind
+from rackstream.features.share_loans.plans.context import ShareLoanContext
+from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
+from rackstream.formatting import price
+from rackstream.kit.caches import in_time
+from rackstream.types import Address
+
+_EVENTS: Final = {
+    DueKind.PROCEEDS: ("CapitalProceeds", "CapitalClaimed"),
+    DueKind.LOAN: ("Facility", "LenderPaid"),
+    DueKind.REFUND: ("Offering", "InvestorRefunded"),
+    DueKind.BID: ("Auction", "BidWithdrawn"),
+    DueKind.LEASE_REFUND: ("Leases", "RefundPaid"),
+    DueKind.SHARE_LOAN: ("ShareLoans", "OwedPaid"),
+}
+
+
+async def plan_dues(
+    accounts: AccountReader,
+    reading: BlockReader,
+    owner: Address,
+    cluster_ids: Collection[int] | None,
+    seconds: float,
+) -> Plan:
+    """Pay all dues of these clusters, or of all; anybody can send that. The terms name what cannot
+    be paid. Income must not wait for it, so the account has `seconds` to be read."""
+    account = await in_time("dues", accounts.read(reading, owner), seconds)
+    if account is None:
+        return Plan(terms=["Only income is claimed: other payments cannot be read at the moment."])
+    steps, terms = list[Step](), []
+    for due in account.dues:
+        if cluster_ids is not None and due.cluster_id not in (None, *cluster_ids):
+            continue
+        try:
+            plan = await _plan(accounts, owner, due)
+            await simulate(accounts.platform, plan.steps, owner)
+        except (ContractReverted, Conflict) as error:
+            reason = explain(error).sentence if isinstance(error, ContractReverted) else error
+            terms.append(f"{price(due.usd6)} ({due.kind}) cannot be paid now. {reason}")
+        else:
+            steps += plan.steps
+    return Plan(steps, terms)
+
+
+def paid_dues(logs: Iterable[Log]) -> Iterator[tuple[DueKind, int]]:
+    """The kinds and amounts of the payments in a claim's logs."""
+    for log in logs:
+        for kind, (contract, name) in _EVENTS.items():
+            event = contract_abi(contract).events[name]
+            if log.topics[0] == event.topic:
+                yield kind, event.decode(log.topics, log.data)["amountUsd6"]
+
+
+async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
+    platform = accounts.platform
+    if due.cluster_id is not None:
+        planner = {
+            DueKind.PROCEEDS: plan_proceeds_claim,
+            DueKind.LOAN: lending.claim,
+            DueKind.REFUND: refund,
+            DueKind.BID: withdraw,
+        }[due.kind]
+        return await planner(platform, owner, due.cluster_id, owner)
+    if due.kind is DueKind.LEASE_REFUND:
+        return await plan_refund_payout(platform, owner)
+    context = await ShareLoanContext.open(platform, owner, accounts.share_loans.reader)
+    return await plan_owed_payment(context, owner)

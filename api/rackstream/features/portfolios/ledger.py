@@ -1,0 +1,72 @@
+"""An account's purchases, sales, subscriptions, refunds and loans to clusters, from events."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+
+from rackstream.chain.contracts import DecodedEvent
+from rackstream.features.share_loans.reader.book import ShareLoanBook
+from rackstream.features.trades.reader import ShareTrade
+from rackstream.formatting import UNIT
+from rackstream.types import Address, ClusterId
+
+
+class EntryKind(StrEnum):
+    PURCHASE = "purchase"
+    SALE = "sale"
+    SUBSCRIPTION = "subscription"
+    WITHDRAWAL = "withdrawal"
+    REFUND = "refund"
+    LOAN = "loan"
+
+
+@dataclass(frozen=True, slots=True)
+class LedgerEntry:
+    """A change of the account's shares (`units`) and dollars. Each is negative if the account gave
+    it. The units of a loan are its vault shares."""
+
+    time: int
+    cluster_id: ClusterId
+    kind: EntryKind
+    units: int
+    usd6: int
+    tx_hash: bytes
+
+
+def of_trades(
+    owner: Address, trades: Iterable[tuple[ClusterId, ShareTrade]]
+) -> Iterator[LedgerEntry]:
+    for cluster_id, trade in trades:
+        kind, sign = (EntryKind.PURCHASE, 1) if trade.buyer == owner else (EntryKind.SALE, -1)
+        amounts = sign * trade.shares, -sign * trade.amount_usd6
+        yield LedgerEntry(trade.time, cluster_id, kind, *amounts, trade.tx_hash)
+
+
+def of_collateral(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
+    """The collateral that the account bought, and its own that was sold."""
+    for sale in book.sales.of(owner).values():
+        fields, tx_hash = sale.event.fields, sale.event.log.tx_hash
+        for party, kind, sign in ("buyer", EntryKind.PURCHASE, 1), ("borrower", EntryKind.SALE, -1):
+            if fields[party] == owner:
+                amounts = sign * fields["shares"], -sign * fields["amountUsd6"]
+                yield LedgerEntry(sale.time, fields["clusterId"], kind, *amounts, tx_hash)
+
+
+def of_financing(
+    event: DecodedEvent, time: int, cluster_id: ClusterId, price_usd6: int
+) -> LedgerEntry:
+    """An event of `Investments.events`. `price_usd6` is that of the cluster's offering."""
+    fields = event.fields
+    shares = fields.get("shares", 0)
+    match event.name:
+        case "Deposit":
+            change = EntryKind.LOAN, shares, -fields["assets"]
+        case "SharesSubscribed":
+            change = EntryKind.SUBSCRIPTION, shares * UNIT, -shares * price_usd6
+        case "SubscriptionWithdrawn":
+            change = EntryKind.WITHDRAWAL, -shares * UNIT, shares * price_usd6
+        case _:
+            change = EntryKind.REFUND, 0, fields["amountUsd6"]
+    return LedgerEntry(time, cluster_id, *change, event.log.tx_hash)

@@ -1,0 +1,197 @@
+"""Lists a wallet's notices: those of the clusters in which it has a stake, and its own."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from rackstream.chain.views import Attestation
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
+from rackstream.features.notices.notice import Action, Kind, Notice, Weight, by_urgency
+from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.positions import held_units
+from rackstream.features.share_loans.reader.positions import LoanPhase
+from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
+from rackstream.features.shares.reader import OpenOrderReader
+from rackstream.features.trades.messages import share_count
+from rackstream.features.votes.messages import short_id
+from rackstream.features.votes.reader import WaitingVote
+from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, price, utc
+from rackstream.kit.caches import ENTRIES_KEPT, KeyedCache
+from rackstream.types import Address, ClusterId
+
+POLL_SECONDS: Final = 60
+ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
+"""The end of an admission is a notice for this long before it, and after it."""
+
+_LEGAL: Final = Action("See your rights", "/glossary#legal-order", "rackstream legal-order list")
+_FOR_HOLDERS: Final = frozenset({Kind.DELEGATION, Kind.VOTE, Kind.OBJECTION})
+_FOR_LESSEES: Final = frozenset(
+    {Kind.DEFAULT, Kind.AUCTION, Kind.SOLD, Kind.RETIRED, Kind.SUSPENDED, Kind.STALE, Kind.DISPUTED}
+)
+
+
+class WalletNotices:
+    """Its methods raise as those of `AccountReader`."""
+
+    def __init__(self, accounts: AccountReader) -> None:
+        self._accounts = accounts
+        self._platform = accounts.platform
+        self._orders = OpenOrderReader(accounts.platform)
+
+    async def read(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
+        """All notices of an account, the most urgent first."""
+        block, owner = account.block, account.owner
+        of_clusters, freezes, orders, attestation = await asyncio.gather(
+            self._of_clusters(reading, account),
+            self._freezes(account),
+            self._orders.of(block, owner),
+            self._platform.identity.attestation_of(owner, block=block.number),
+        )
+        own = *map(_of_order, orders), *_of_admission(attestation, block.time), *freezes
+        return by_urgency([*of_clusters, *own, *_of_commitments(account), *_of_money(account)])
+
+    async def _of_clusters(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
+        reader, owner = self._accounts.notices, account.owner
+        lent = (await self._accounts.share_loans.loans_of(account.block, owner)).lent
+        voting = {row.cluster.reading.id for row in account.page.rows if row.account.balance}
+        invested = {
+            *+held_units(account),
+            *(row.reading.cluster_id for row in account.subscriptions if row.is_outstanding),
+            *(loan.cluster_id for loan in account.loans if loan.owed_usd6),
+            *(loan.id.cluster_id for loan in lent if loan.is_open),
+        }
+        leased = {lease.cluster_id for lease in account.leases if not lease.is_settled}
+        found = [
+            notice
+            for key, notices in (await reader.of_clusters(reading, invested | leased)).items()
+            for notice in notices
+            if key in invested or notice.kind in _FOR_LESSEES
+            if key in voting or notice.kind not in _FOR_HOLDERS
+        ]
+        votes = {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.VOTE}
+        waiting = await reader.votes.waiting_for(owner, votes, account.block)
+        return list(_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)]))
+
+    async def _freezes(self, account: AccountReading) -> list[Notice]:
+        notices, at = [], account.block
+        for row in (row for row in account.page.rows if row.account.frozen):
+            cluster_id, ends = row.cluster.reading.id, 0
+            if self._platform.deployment.find("Enforcement"):
+                read = self._platform.contract("Enforcement").read
+                ends = (
+                    await read("freezeOf", cluster_id, account.owner, block=at.number)
+                ).expiresAt
+            what = "all your shares and their income" if row.is_frozen else None
+            text = f"A legal order has frozen {what or share_count(row.account.frozen)}: ask the"
+            text += " cluster’s transfer agent for the reason"
+            if deadline := ends if ends > at.time else None:
+                text += f"; unless the trustee confirms it, it can be lifted from {utc(ends)} on"
+            notices.append(
+                Notice(Kind.FREEZE, Weight.ALERT, cluster_id, f"{text}.", _LEGAL, deadline)
+            )
+        return notices
+
+
+class NoticePolls:
+    """For feeds and programs: all polls of a wallet within POLL_SECONDS share one reading."""
+
+    def __init__(self, chain: ChainReader, accounts: AccountReader, notices: WalletNotices) -> None:
+        async def read(owner: Address) -> tuple[AccountReading, list[Notice]]:
+            reading = await chain.latest()
+            account = await accounts.read(reading, owner)
+            return account, await notices.read(reading, account)
+
+        self.get = KeyedCache(read, ENTRIES_KEPT, POLL_SECONDS).get
+
+
+def _for_voter(notices: Sequence[Notice], waiting: Sequence[WaitingVote]) -> Iterator[Notice]:
+    """A holder that has delegated is not asked to. A vote that does not wait for it is news."""
+    asked = {short_id(vote.proposal.id) for vote in waiting}
+    pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
+    for notice in notices:
+        if notice.kind is Kind.VOTE and notice.key not in asked | pending:
+            yield replace(notice, weight=Weight.INFO)
+        elif notice.kind is not Kind.DELEGATION or notice.key in asked:
+            yield notice
+
+
+def _of_order(order: Order) -> Notice:
+    kind, what = (
+        (Kind.RECOVERY, "everything from this wallet, as a lost one,")
+        if order.kind is OrderKind.RECOVERY
+        else (Kind.FORCED_TRANSFER, f"{share_count(order.amount)} of this wallet")
+    )
+    unless = "" if order.status is OrderStatus.CONFIRMED else " if the trustee confirms it"
+    text = (
+        f"Legal order {order.order_id} can move {what} to {order.to} from"
+        f" {utc(order.executable_at)} on{unless}; trustee or transfer agent can still cancel it."
+    )
+    cluster_id, deadline = ClusterId(order.cluster_id), order.executable_at
+    return Notice(kind, Weight.ALERT, cluster_id, text, _LEGAL, deadline, key=order.order_id)
+
+
+def _of_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:
+    if attestation and abs((ends := attestation.expires_at) - now) <= ADMISSION_SECONDS:
+        text = (
+            f"Your admission as an investor {'ends' if now < ends else 'ended'} on {utc(ends)}:"
+            " without it you keep your shares and income, but cannot buy, lend or borrow."
+        )
+        command = "rackstream investor admit --help"
+        action = Action("Have your KYC provider renew it", "/glossary#admission", command)
+        deadline = ends if now < ends else None
+        yield Notice(Kind.ADMISSION, Weight.WARNING, None, text, action, deadline, key=ends)
+
+
+def _of_commitments(account: AccountReading) -> Iterator[Notice]:
+    """Called loans against shares, and subscriptions that can still be withdrawn."""
+    for loan in account.borrowed:
+        if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
+            (cluster_id, borrower), ends = loan.history.id, loan.stored.notice_ends_at
+            is_called = loan.phase is LoanPhase.CALLED
+            text = (
+                f"The lender demands repayment, and your {share_count(loan.shares)} in the loan"
+                f" wallet {'are auctioned from' if is_called else 'are being auctioned since'}"
+                f" {utc(ends)}; only repaying everything keeps them."
+            )
+            command = f"rackstream share-loan repay {cluster_id} --borrower {borrower}"
+            action = Action(
+                "Repay the loan", f"/cluster/{cluster_id}/share-loans/{borrower}", command
+            )
+            deadline, key = ends if is_called else None, f"{borrower}-{ends}"
+            yield Notice(
+                Kind.CALLED_LOAN, Weight.ALERT, cluster_id, text, action, deadline, key=key
+            )
+    for row in account.subscriptions:
+        if row.can_withdraw:
+            cluster_id, ends = row.reading.cluster_id, row.offering.withdraw_until
+            text = (
+                f"You can withdraw your subscription of {dollars(row.paid_usd6)} until {utc(ends)}."
+            )
+            path = f"/portfolio/{account.owner}#subscription{cluster_id}"
+            action = Action(
+                "See the subscription", path, f"rackstream offering unsubscribe {cluster_id}"
+            )
+            yield Notice(Kind.WITHDRAWAL, Weight.INFO, cluster_id, text, action, ends)
+
+
+def _of_money(account: AccountReading) -> Iterator[Notice]:
+    """All that a claim would pay, except for income that is still streaming."""
+    waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
+    for due in account.dues:
+        waiting[due.cluster_id][due.kind] += due.usd6
+    for row in account.page.rows:
+        if row.ready.usd6 >= CENT and not row.ready.a_second:
+            waiting[row.cluster.reading.id]["income"] += row.ready.usd6
+    command = f"rackstream income claim --owner {account.owner}"
+    action = Action("Claim", f"/portfolio/{account.owner}#ready", command)
+    for cluster_id, amounts in waiting.items():
+        usd6 = amounts.total()
+        text = (
+            f"{dollars(usd6) if usd6 >= CENT else price(usd6)} waits for you: {', '.join(amounts)}."
+        )
+        key = "-".join(name.split()[-1] for name in amounts)
+        yield Notice(Kind.MONEY_WAITING, Weight.INFO, cluster_id, text, action, key=key)

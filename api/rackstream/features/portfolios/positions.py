@@ -1,0 +1,203 @@
+"""The cost, worth and gain of each of an account's holdings. Amounts are in 10⁻⁶ dollars.
+
+    gain = worth + income + returned − paid
+
+Income and returned money count whether or not they are claimed yet. So the gain is the change of
+the wallet's dollars, plus what a claim would pay and what waits in a loan wallet, plus the worth.
+Network fees are not counted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from rackstream.features.loans.reader.loans import LentReading
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.offerings.messages import SubscriptionRow
+from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.share_loans.contract import RepaymentSource
+from rackstream.features.share_loans.reader.book import LoanHistory
+from rackstream.features.trades.messages import share_count
+from rackstream.features.trades.orders import Take, cost_of, units_of
+from rackstream.formatting import UNIT, dollars
+from rackstream.types import Address, ClusterId
+
+_TRADES = (EntryKind.PURCHASE, EntryKind.SALE)
+
+
+class PositionKind(StrEnum):
+    SHARES = "shares"
+    SUBSCRIPTION = "subscription"
+    LOAN = "loan to the cluster"
+    LENT = "lent against shares"
+    BORROWED = "borrowed against shares"
+
+
+@dataclass(frozen=True, slots=True)
+class Position:
+    """One holding. A debt has a negative worth.
+
+    Attributes:
+        returned_usd6: From sales, refunds, proceeds and repaid principal; or what was borrowed.
+        book_usd6: The worth by book value. A loan counts as what is owed.
+        bid_usd6: The worth if its shares were sold to the open bids, as far as these reach.
+        is_cost_known: False if it came or went by a transfer, whose price the chain does not have.
+        units: Its shares, also pledged ones and those in a loan wallet.
+        unbid_units: The shares that no bid would take.
+        notes: Sentences that qualify the figures.
+    """
+
+    kind: PositionKind
+    cluster_id: ClusterId
+    paid_usd6: int
+    returned_usd6: int
+    income_usd6: int
+    book_usd6: int
+    bid_usd6: int
+    is_cost_known: bool = True
+    units: int = 0
+    unbid_units: int = 0
+    notes: Sequence[str] = ()
+
+    @property
+    def gain_usd6(self) -> int | None:
+        """By book value; None if the cost is unknown."""
+        gain = self.book_usd6 + self.income_usd6 + self.returned_usd6 - self.paid_usd6
+        return gain if self.is_cost_known else None
+
+    @property
+    def bid_gain_usd6(self) -> int | None:
+        """None also unless the bids would take all shares."""
+        gain = None if self.unbid_units else self.gain_usd6
+        return None if gain is None else gain + self.bid_usd6 - self.book_usd6
+
+
+def total_of(positions: Sequence[Position]) -> Position:
+    """The sums. Its kind and cluster have no meaning."""
+    names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
+    sums = {name: sum(getattr(position, name) for position in positions) for name in names}
+    is_known = all(position.is_cost_known for position in positions)
+    return Position(PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, **sums)
+
+
+def held_units(account: AccountReading) -> Counter[ClusterId]:
+    """The shares by cluster, with those in loan wallets."""
+    units = Counter({row.cluster.reading.id: row.account.balance for row in account.page.rows})
+    for loan in account.own_loans:
+        units[ClusterId(loan.history.id.cluster_id)] += loan.shares
+    return units
+
+
+def of_shares(
+    account: AccountReading, cluster_id: ClusterId, book_usd6: int, bids: Sequence[Take]
+) -> Position:
+    """The shares and the subscription of a cluster. `book_usd6` is the value of a whole share, and
+    `bids` are the trades that would sell them."""
+    units = held_units(account)[cluster_id]
+    rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
+    loans = [loan for loan in account.own_loans if loan.history.id.cluster_id == cluster_id]
+    trades = [e for e in account.entries if e.cluster_id == cluster_id and e.kind in _TRADES]
+    paid = -sum(min(trade.usd6, 0) for trade in trades)
+    returned = sum(max(trade.usd6, 0) for trade in trades)
+    returned += account.proceeds_usd6.get(cluster_id, 0)
+    unexplained = units - sum(trade.units for trade in trades)
+    kind, on_order = PositionKind.SHARES, 0
+    for row in account.subscriptions:
+        if row.reading.cluster_id == cluster_id:
+            subscription = row.reading.subscription
+            paid, on_order = paid + row.paid_usd6, _on_order_down(row)
+            returned += subscription.refunded_usd6 + row.reading.refundable_usd6
+            unexplained -= subscription.shares * UNIT if subscription.is_allotted else 0
+            kind = kind if subscription.is_allotted or units else PositionKind.SUBSCRIPTION
+    pledged = sum(row.account.encumbered for row in rows) + sum(loan.shares for loan in loans)
+    # A retired cluster's shares are worth their proceeds, and need no bid.
+    unbid = 0 if cluster_id in account.proceeds_usd6 else units - units_of(bids)
+    notes = (
+        (pledged, f"{share_count(pledged)} pledged."),
+        (on_order, f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."),
+        (unexplained > 0, f"{share_count(unexplained)} came by a transfer: the cost is unknown."),
+        (unexplained < 0, f"{share_count(-unexplained)} left by a transfer: the price is unknown."),
+        (unbid, f"No bid for {share_count(unbid)}."),
+    )
+    return Position(
+        kind,
+        cluster_id,
+        paid,
+        returned,
+        sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
+        units * book_usd6 // UNIT + on_order,
+        cost_of(bids) + on_order,
+        not unexplained,
+        units,
+        unbid,
+        [text for applies, text in notes if applies],
+    )
+
+
+def _on_order_down(row: SubscriptionRow) -> int:
+    """The part of a subscription that waits for GPUs, which book value does not count yet."""
+    offering = row.offering.reading
+    if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
+        return row.paid_usd6
+    if not (offering.awaits_gpus and row.reading.subscription.is_allotted):
+        return 0
+    planned = offering.totals.planned_gpus
+    return row.paid_usd6 * (planned - offering.totals.accepted_gpus) // planned
+
+
+def of_loans(account: AccountReading, cluster_id: ClusterId, *, is_retired: bool) -> Position:
+    """The loans to a cluster. What a retired one still owes is lost."""
+    loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
+    lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
+    paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
+    received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
+    is_known = sum(loan.vault_shares for loan in loans) == sum(entry.units for entry in lent)
+    # Payments cover interest first.
+    interest = max(min(received, owed + received - paid), 0) if is_known else 0
+    notes = [] if is_known else ["A part came or went by a transfer: the cost is unknown."]
+    notes += [f"{dollars(owed)} stayed unpaid."] if is_retired and owed else []
+    worth = 0 if is_retired else owed
+    amounts = paid, received - interest, interest, worth, worth
+    return Position(PositionKind.LOAN, cluster_id, *amounts, is_known, notes=notes)
+
+
+def of_borrowing(account: AccountReading) -> Iterator[Position]:
+    """Each loan against the account's shares. Its gain is the interest, as a loss."""
+    for loan in account.own_loans:
+        borrowed, principal, interest = _flows(loan.history, None)
+        amounts = principal + interest, borrowed, 0, -loan.debt_usd6, -loan.debt_usd6
+        yield Position(PositionKind.BORROWED, ClusterId(loan.history.id.cluster_id), *amounts)
+
+
+def of_lending(
+    lender: Address, loans: Sequence[LoanHistory], debts: Mapping[int, int]
+) -> Iterator[Position]:
+    """The loans that an account ever gave against shares, by cluster. `debts` has what it is owed
+    in each."""
+    for cluster_id in sorted({loan.id.cluster_id for loan in loans}):
+        own = [loan for loan in loans if loan.id.cluster_id == cluster_id]
+        lent, principal, interest = map(
+            sum, zip(*(_flows(one, lender) for one in own), strict=True)
+        )
+        is_known = not any(entry.event.name == "Assigned" for one in own for entry in one.entries)
+        notes = [] if is_known else ["A loan was assigned: the price is unknown."]
+        amounts = lent, principal, interest, debts.get(cluster_id, 0), debts.get(cluster_id, 0)
+        yield Position(PositionKind.LENT, ClusterId(cluster_id), *amounts, is_known, notes=notes)
+
+
+def _flows(loan: LoanHistory, lender: Address | None) -> tuple[int, int, int]:
+    """The money lent, and the principal and interest repaid: with one lender, or with all."""
+    lent = principal = interest = 0
+    for event in (entry.event for entry in loan.entries):
+        if lender not in (None, event.fields.get("lender")):
+            continue
+        if event.name == "Borrowed":
+            lent += event.fields["amountUsd6"]
+        elif event.name == "Repaid" and event.fields["source"] != RepaymentSource.FORGIVENESS:
+            principal += event.fields["principalUsd6"]
+            interest += event.fields["interestUsd6"]
+    return lent, principal, interest

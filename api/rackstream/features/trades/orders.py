@@ -1,0 +1,69 @@
+"""An order to buy or sell at once, and the trades that fill it from the best offers."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+
+from rackstream.features.trades.reader import CoveredOffer
+from rackstream.formatting import CENT
+
+
+@dataclass(frozen=True, slots=True)
+class Take:
+    """One trade: `units` of an offer, in 10⁻⁶ shares."""
+
+    offer: CoveredOffer
+    units: int
+
+    @property
+    def cost_usd6(self) -> int:
+        return self.offer.terms.quote_usd6(self.units)
+
+
+def cost_of(takes: Iterable[Take]) -> int:
+    return sum(take.cost_usd6 for take in takes)
+
+
+def units_of(takes: Iterable[Take]) -> int:
+    return sum(take.units for take in takes)
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """`amount` is in 10⁻⁶ dollars if it `is_in_dollars`, and else in 10⁻⁶ shares. With `offer_id`,
+    the order takes only from the offer whose id begins with these digits."""
+
+    cluster_id: int
+    is_purchase: bool
+    amount: int
+    is_in_dollars: bool = False
+    offer_id: str = ""
+
+    def rest(self, takes: Sequence[Take]) -> int:
+        """The part of the amount that these trades leave. Less than a cent is rounding."""
+        if not self.is_in_dollars:
+            return self.amount - units_of(takes)
+        rest = self.amount - cost_of(takes)
+        return 0 if takes and rest < CENT else rest
+
+    async def fill(
+        self,
+        offers: AsyncIterable[CoveredOffer],
+        accepts: Callable[[Take, Sequence[Take]], Awaitable[bool]] | None = None,
+    ) -> list[Take]:
+        """Take from the offers in their order, until the amount is reached. `accepts` judges each
+        trade after the earlier ones."""
+        takes: list[Take] = []
+        async for offer in offers:
+            if not offer.id.hex().startswith(self.offer_id):
+                continue
+            terms, rest = offer.terms, self.rest(takes)
+            wanted = terms.shares_for(rest) if self.is_in_dollars else rest
+            take = Take(offer, min(offer.covered, wanted))
+            is_large_enough = take.cost_usd6 and take.units >= min(terms.min_shares, offer.left)
+            if await accepts(take, takes) if accepts else is_large_enough:
+                takes.append(take)
+            if not self.rest(takes):
+                break
+        return takes

@@ -1,0 +1,207 @@
+"""A cluster goes through vote, late loan, default, auction and sale, and surprises nobody."""
+
+import asyncio
+import html
+import io
+import re
+from datetime import UTC, datetime, timedelta
+
+import feedparser
+import icalendar
+import pytest
+from ape import chain
+from rich.console import Console
+
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.kit.web.filters import sentence
+from tests.support.owners import days_later, deployment, get, life, owned, proposal_in  # noqa: F401
+from tests.support.pages import text_of, visiting
+from tests.support.recorded import record, records, terminal  # noqa: F401
+from tests.support.scenario import USD
+from tests.support.web import EXAMPLES, shape_of
+
+# ruff: noqa: F811
+
+
+@pytest.fixture
+def console(record):
+    return InvestorConsole(record.directory, Console(file=io.StringIO(), width=200)).verbs()
+
+
+def _on_page(page):
+    found = re.findall(r'id="notice-([^"]+)".*?<p>(.*?)</p>', page.text, re.DOTALL)
+    return [(name, html.unescape(text)) for name, text in found]
+
+
+def _as_page(notices):
+    return [(one["id"], html.unescape(sentence(one["text"]))) for one in notices]
+
+
+@pytest.fixture
+def notices_of(get, terminal, console):
+    """A wallet's notices by kind, after checking that every surface has the same."""
+
+    def check(wallet):
+        path = f"/portfolio/{wallet.address}"
+        rest, page, atom, ics = get(
+            f"/v1{path}/notices", path, f"{path}/notices.atom", f"{path}/notices.ics"
+        )
+        notices = rest.json()["notices"]
+        assert _on_page(page) == _as_page(notices)
+        assert terminal.json(f"portfolio view {wallet}")["notices"] == notices
+        assert console["notices"](wallet) == notices
+
+        feed = feedparser.parse(atom.content)
+        assert (feed.version, feed.bozo) == ("atom10", False)
+        events = icalendar.Calendar.from_ical(ics.content).walk("VEVENT")
+        for notice, entry, event in zip(notices, feed.entries, events, strict=True):
+            assert entry.id == f"urn:uuid:{event['UID']}"
+            assert entry.title == event["SUMMARY"] == notice["title"]
+            assert entry.content[0].value == event["DESCRIPTION"]
+            assert event["DESCRIPTION"].startswith(notice["text"])
+            alarms = [alarm["TRIGGER"].dt for alarm in event.walk("VALARM")]
+            if notice["deadline"]:
+                assert event["DTSTART"].dt == datetime.fromtimestamp(notice["deadline"], UTC)
+                assert -timedelta(days=2) in alarms
+        return {
+            one["kind"]: one | {"uid": e.id} for one, e in zip(notices, feed.entries, strict=True)
+        }
+
+    return check
+
+
+@pytest.fixture
+def cluster_kinds(get, terminal, console):
+    """The kinds of the cluster's notices, after the same check."""
+
+    def check():
+        rest, page, market, front = get(
+            "/v1/clusters/1/notices", "/cluster/1", "/cluster/1/market", "/"
+        )
+        notices = rest.json()["notices"]
+        assert _on_page(page) == _on_page(market) == _as_page(notices)
+        assert terminal.json("cluster view 1")["notices"] == notices
+        assert console["clusters"]()[0]["notices"] == notices
+        assert notices[0]["title"].removeprefix("Cluster 1: ") in text_of(front.text)
+        return {one["kind"] for one in notices}
+
+    return check
+
+
+@pytest.fixture
+def claim(deployment, life):
+    """Presses Claim, checks that it pays what the page showed, and returns that."""
+    coin = life.system.stablecoin
+
+    async def press(wallet):
+        async with visiting(deployment) as site:
+            path, before = f"/portfolio/{wallet.address}", coin.balanceOf(wallet)
+            page = (await site.get(path)).text
+            shown = int(re.search(r'data-units="(\d+)"', page)[1])
+            while (step := await site.get(f"{path}/claim?clusters=1")).is_success:
+                call = {name: step.json()[name] for name in ("to", "data")}
+                sent = wallet.transfer(call["to"], 0, data=call["data"])
+                outcome = await site.get(f"{path}/transaction/{sent.txn_hash}", params=call)
+                assert outcome.json()["hasSucceeded"]
+                if not step.json()["hasMore"]:
+                    break
+            assert coin.balanceOf(wallet) - before == shown
+            return shown
+
+    return lambda wallet: asyncio.run(press(wallet))
+
+
+def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
+    owned, life, terminal, console, get, notices_of, cluster_kinds, claim, operator, issuer, holder,
+    other_holder, relayer, customer, other_issuer,
+):  # fmt: skip
+    coin, lender, small = life.system.stablecoin, relayer, other_holder
+    # All dollars that each wallet was ever given.
+    given = {holder: 100_000 * USD, small: 3_000 * USD, lender: 100_000 * USD}
+    life.give_usd(small, 2_000 * USD)
+
+    def check_gains():
+        for wallet, usd6 in given.items():
+            found = get(f"/v1/portfolio/{wallet.address}/positions")[0].json()
+            total = {name: int(value or 0) for name, value in found["total"].items()}
+            cash = coin.balanceOf(wallet) + int(found["claimableUsd6"]) - usd6
+            assert total["gainUsd6"] == cash + total["bookUsd6"]
+        return total["gainUsd6"]
+
+    console["sell"](1, 200, holder, price=110, hours=720, yes=True)
+    console["buy"](1, "$1100", small, yes=True)
+    owned.earn(customer, 20_000 * USD)
+    days_later(2)
+    check_gains()
+    assert min(claim(small), claim(lender)) > 0
+
+    proposal = proposal_in(terminal.ok(f"vote propose 1 --dismiss-operator {operator}", holder))
+    assert {"delegation", "vote"} <= cluster_kinds()
+    assert "delegation" not in notices_of(holder)
+    pending = notices_of(small)
+    assert pending["delegation"]["deadline"] - chain.blocks.head.timestamp > 2 * 86_400
+    console["delegate"](1, small)
+    days_later(3)
+    assert notices_of(small)["vote"]["uid"] == pending["vote"]["uid"]
+    console["vote"](1, proposal, "against", small)
+    assert notices_of(small)["vote"]["weight"] == "info"
+    assert "You have voted." in get(f"/cluster/1/votes?for={small.address}")[0].text
+
+    days_later(20)
+    assert "late-loan" in cluster_kinds()
+    default_at = notices_of(lender)["late-loan"]["deadline"]
+    assert claim(holder) > 0
+    chain.mine(timestamp=default_at - 60)
+    assert not owned.facility.isInDefault()
+
+    chain.mine(timestamp=default_at + 2 * 3_600)
+    assert "default" in cluster_kinds() & notices_of(small).keys() & notices_of(lender).keys()
+    console["sell"](1, 200, issuer, price=20, hours=720, yes=True)
+    warned = terminal.run("trade buy 1 --shares 1 --dry-run", small).stderr
+    assert "Warning: Cluster 1: In default." in warned
+    assert claim(small) == 0
+    check_gains()
+
+    life.give_usd(lender, 300_000 * USD)
+    given[lender] += 300_000 * USD
+    console["enforce"](1, 300_000, lender)
+    assert "auction" in cluster_kinds()
+    assert "would leave holders $1" in notices_of(holder)["auction"]["text"]
+    skipping = terminal.json("portfolio buy --dollars 500 --dry-run", small)["result"]
+    assert not skipping["trades"]
+    assert "Cluster 1 is left out. This cluster is being auctioned" in skipping["notes"][-1]
+    step = get(f"/portfolio/{small.address}/order?clusters=1&side=buy&amount=$50")[0].json()
+    assert "Warning: Cluster 1: Being auctioned." in step["text"]
+    buyer = other_issuer
+    life.attest(buyer)
+    life.give_usd(buyer, 320_000 * USD)
+    console["bid"](1, 320_000, buyer)
+    assert claim(lender) == 300_000 * USD
+
+    days_later(30)
+    terminal.ok("auction close 1")
+    assert cluster_kinds() == {"sold"}
+    assert notices_of(holder).keys() == {"sold", "money-waiting"}
+    assert "Buy or sell shares" not in get("/cluster/1")[0].text
+    check_gains()
+    assert claim(holder) > 100_000 * USD
+    assert claim(lender) > 80_000 * USD
+    waiting = console["portfolio"](small)["valuation"]["claimableUsd6"]
+    before = coin.balanceOf(small)
+    console["claim"](small)
+    assert coin.balanceOf(small) - before == waiting > 0
+    assert notices_of(small).keys() == {"sold"}
+    assert check_gains() == coin.balanceOf(lender) - given[lender] > 0
+
+
+def test_examples__of_notices_and_positions__look_like_answers(owned, get, holder):
+    days_later(5)
+    for path in (
+        "/v1/clusters/{id}/notices",
+        "/v1/portfolio/{address}/notices",
+        "/v1/portfolio/{address}/positions",
+    ):
+        found = get(path.format(id=1, address=holder.address))[0].json()
+        assert found.keys() == EXAMPLES[path].keys()
+        listed = "notices" if "notices" in found else "trades"
+        assert shape_of(found[listed]) == shape_of(EXAMPLES[path][listed])

@@ -1,0 +1,166 @@
+"""Each kind of notice appears with its cause. The bad day's are in `test_bad_day.py`."""
+
+import asyncio
+from uuid import uuid4
+
+import icalendar
+import pytest
+from ape import chain
+
+from rackstream.features.notices.feeds import Feed
+from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from tests.support.borrowing import offer_and_borrow
+from tests.support.enforcement import ALL, attest_replacement
+from tests.support.owners import days_later, deployment, life, owned  # noqa: F401
+from tests.support.pages import visiting
+from tests.support.raising import DAY
+from tests.support.scenario import SHARE, USD, current_epoch, default_spec
+
+# ruff: noqa: F811
+
+pytestmark = pytest.mark.usefixtures("owned")
+
+DOCUMENT = b"\x11" * 32
+
+
+@pytest.fixture
+def notices(terminal, holder):
+    """A wallet's notices by kind."""
+
+    def read(wallet=holder):
+        found = terminal.json(f"portfolio notices {wallet}")["notices"]
+        return {notice["kind"]: notice for notice in found}
+
+    return read
+
+
+def test_notices__sound_cluster__are_none(notices):
+    assert notices() == {}
+
+
+def test_notices__suspended_and_unreported__say_both(notices, life, registrar):
+    life.system.registry.suspend(1, sender=registrar)
+    chain.mine(timestamp=int(chain.pending_timestamp) + DAY // 2)
+
+    assert notices().keys() == {"suspended", "stale"}
+
+
+def test_notices__tariff_is_raised__last_until_it_applies(notices, owned, trustee):
+    epoch = current_epoch() + 8 * 24
+    owned.raised.vehicle.scheduleSpec(epoch, default_spec(tariffUsd6PerKwh=99_000), sender=trustee)
+
+    rise = notices()["cost-rise"]
+    assert "the price of a kWh rises from $0.0929 to $0.099" in rise["text"]
+    assert rise["deadline"] == epoch * 3_600
+    days_later(8)
+    assert "cost-rise" not in notices()
+
+
+def test_notices__reserve_is_drawn__is_news_for_30_days(notices, owned, life, trustee, customer):
+    owned.earn(customer, 20_000 * USD)
+    life.system.waterfall.drawReserve(1, 150 * USD, customer, DOCUMENT, sender=trustee)
+
+    assert "paid $150.00 from the reserve" in notices()["reserve-draw"]["text"]
+    days_later(30)
+    assert "reserve-draw" not in notices()
+
+
+def test_notices__change_is_agreed__name_the_end_of_its_notice(notices, owned, life, customer):
+    vehicle = owned.raised.vehicle
+    data = vehicle.changeSponsor.encode_input(customer)
+    owned.raised.holders_answer(vehicle, data)
+
+    change = notices()["running-notice"]
+    assert f"Name {customer} as sponsor" in change["text"]
+    assert change["deadline"] == vehicle.readyAt(vehicle, data)
+
+
+def test_notices__vehicle_is_replaced__warn_before_and_after(
+    notices, owned, life, registrar, relayer, customer
+):
+    authority, registry = life.system.authority, life.system.registry
+    data = registry.replaceIssuer.encode_input(1, owned.raised.vehicle, customer)
+    authority.schedule(registry, data, 0, sender=registrar)
+
+    announced = notices(relayer)["vehicle-replaced"]
+    assert announced["deadline"] == chain.blocks.head.timestamp + 14 * DAY
+    days_later(14)
+    authority.execute(registry, data, sender=registrar)
+    assert "has replaced" in notices()["vehicle-replaced"]["text"]
+
+
+def test_notices__legal_orders__reach_only_their_wallet(
+    notices, life, transfer_agent, holder, other_holder, customer
+):
+    court = life.system.enforcement
+    court.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
+    court.proposeForcedTransfer(1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent)
+    assert notices() == {}
+    attest_replacement(life, holder, customer)
+    court.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
+    court.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
+
+    taken, lost = notices(other_holder), notices()
+
+    assert "frozen 5 shares" in taken["freeze"]["text"]
+    assert taken["forced-transfer"]["deadline"] == court.order(1).executableAt
+    assert lost.keys() == {"freeze", "recovery"}
+    court.cancelOrder(2, sender=transfer_agent)
+    assert lost.keys() - notices().keys() == {"recovery"}
+
+
+def test_notices__admission_ends_soon__name_its_end(notices, life, customer):
+    ends = int(chain.pending_timestamp) + 40 * DAY
+    life.attest(customer, expiresAt=ends)
+    assert notices(customer) == {}
+
+    days_later(10)
+
+    assert notices(customer)["admission"]["deadline"] == ends
+
+
+def test_claim__offering_failed__refunds_and_ends_the_notices(
+    notices, terminal, life, issuer, newcomer, transfer_agent, relayer, customer
+):
+    life.attest(customer)
+    raised = offer_and_borrow(life, issuer, newcomer, transfer_agent, relayer).raised
+    raised.subscribe(customer, 5)
+    (position,) = terminal.json(f"portfolio view {customer}")["positions"]
+    assert (position["kind"], position["bookUsd6"]) == ("subscription", str(500 * USD))
+    assert notices(customer).keys() == {"withdrawal"}
+    raised.close()
+    assert notices(customer).keys() == {"failed-offering", "money-waiting"}
+
+    assert "$500.00 paid out: a refund" in terminal.ok("income claim", customer)
+
+    view = terminal.json(f"portfolio view {customer}")
+    assert (view["notices"], view["total"]["gainUsd6"]) == ([], "0")
+    flows = [(trade["kind"], int(trade["amountUsd6"])) for trade in view["trades"]]
+    assert flows == [("subscription", -500 * USD), ("refund", 500 * USD)]
+
+
+def test_feeds__polled_within_a_minute__share_one_reading(deployment, life, registrar, holder):
+    async def poll():
+        async with visiting(deployment) as site:
+            path = f"/portfolio/{holder.address}"
+            first = await site.get(f"{path}/notices.atom")
+            life.system.registry.suspend(1, sender=registrar)
+            return first, await site.get(f"/v1{path}/notices"), await site.get(path)
+
+    first, second, page = asyncio.run(poll())
+
+    assert first.headers["content-type"] == "application/atom+xml"
+    assert second.json()["notices"] == []
+    assert "is suspended" in page.text
+
+
+def test_calendar__long_text_with_separators__is_folded_and_read_back():
+    text = "Holders’ € a,b;c\\d " * 20
+    notice = Notice(Kind.VOTE, Weight.INFO, 1, text, Action("Vote", "/x", ""))
+
+    written = Feed(uuid4(), "Mine", "http://pages", "/", 1_800_000_000, [notice]).calendar()
+
+    assert max(len(line.decode().encode()) for line in written.split(b"\r\n")) <= 75
+    (event,) = icalendar.Calendar.from_ical(written).walk("VEVENT")
+    assert event["DESCRIPTION"] == f"{text}\nVote: http://pages/x"
+    assert event["DTSTART"].dt.isoformat() == "2027-01-15"

@@ -1,0 +1,118 @@
+"""An investor trades, borrows and rents in the console. The gain equals the wallet's dollars."""
+
+import io
+import json
+from datetime import UTC, datetime
+
+import pytest
+from ape import chain
+from rich.console import Console
+
+from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.cli.console.investor_verbs import InvestorConsole
+from tests.support.marketplace import FUNDS, open_marketplace
+from tests.support.scenario import SHARE, USD, current_epoch
+from tests.support.share_loans import loans_of, post_loan_offer, stream_income
+
+
+@pytest.fixture(scope="module")
+def place(request, scenario):
+    return open_marketplace(request, scenario)
+
+
+@pytest.fixture
+def output():
+    return io.StringIO()
+
+
+@pytest.fixture
+def console(place, output):
+    return InvestorConsole(place.folder, Console(file=output, width=200)).verbs()
+
+
+def _check_gain(console, place, wallet):
+    """Returns the wallet's positions."""
+    view = console["portfolio"](wallet)
+    pledged_income = place.share.claimableUsd6(loans_of(place).walletOf(1, wallet))
+    cash = (
+        pledged_income + place.coin.balanceOf(wallet) + view["valuation"]["claimableUsd6"] - FUNDS
+    )
+    assert view["total"]["gainUsd6"] == cash + view["total"]["bookUsd6"]
+    return {position["kind"]: position for position in view["positions"]}
+
+
+def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, place, tmp_path):
+    ben, mira = place.ben, place.mira
+    place.post(place.ada)
+    console["buy"](1, 400, ben, yes=True)
+    place.post(place.cy, is_sale=False, shares=250 * SHARE, price_usd6=29 * USD,
+               expires_at=int(chain.pending_timestamp) + 20 * 86_400)  # fmt: skip
+    console["sell"](1, "$2900", ben, yes=True)
+
+    shares = _check_gain(console, place, ben)["shares"]
+    assert (shares["paidUsd6"], shares["returnedUsd6"]) == (12_160 * USD, 2_900 * USD)
+    assert (shares["bidUsd6"], shares["unbidUnits"]) == (150 * 29 * USD, 150 * SHARE)
+
+    offer = post_loan_offer(place)
+    place.run(f"share_loan --cluster 1 --borrower {ben} --admit", place.scenario.kyc_provider)
+    console["borrow"](offer, 1_500, ben, yes=True)
+    stream_income(place, 5_000 * USD)
+    held = _check_gain(console, place, ben)
+    assert held["shares"]["units"] == 300 * SHARE
+    assert "200 shares pledged." in held["shares"]["notes"]
+    assert held["borrowed against shares"]["gainUsd6"] < 0
+    place.run(f"share_loan --cluster 1 --borrower {ben} --call", mira)
+    assert "called-loan" in [notice["kind"] for notice in console["notices"](ben)]
+    place.run(f"share_loan --cluster 1 --borrower {ben} --collect", mira)
+    console["repay"](1, who=ben, yes=True)
+    interest = -_check_gain(console, place, ben)["borrowed against shares"]["gainUsd6"]
+    assert _check_gain(console, place, mira)["lent against shares"]["incomeUsd6"] == interest > 0
+
+    year, rows = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year, []
+    for number in (year - 1, year):
+        console["statement"](ben, number, file=tmp_path / "statement.json")
+        rows += json.loads((tmp_path / "statement.json").read_text())["trades"]["rows"]
+    assert [(row["kind"], row["shares"], row["usd"]) for row in rows] == [
+        ("purchase", "400.000000", "-12160.000000"),
+        ("sale", "-100.000000", "2900.000000"),
+    ]
+
+
+def test_gain__shares_came_by_a_transfer__is_unknown(console, place):
+    place.share.transfer(place.ben, 100 * SHARE, sender=place.ada)
+
+    view = console["portfolio"](place.ben)
+
+    assert view["total"]["gainUsd6"] is None
+    assert "100 shares came by a transfer: the cost is unknown." in view["positions"][0]["notes"]
+
+
+def test_rent__in_the_console__is_in_the_portfolio(console, place, output):
+    operator, first = place.scenario.operator, current_epoch() + 1
+    terms = (8, 2 * USD, first, first + 720, 1, 1_000, bytes(32), first * 3_600 + 86_400, 0)
+    place.leases.post((operator.address, ZERO_ADDRESS, 1, *terms), sender=operator)
+
+    console["rent"](console["leases"]()["offers"][0]["offerId"], 2, 10, place.mira, yes=True)
+
+    assert "$40.00 paid, $0.00 refunded" in str(console["portfolio"](place.mira))
+
+
+def test_buy__not_confirmed__shows_the_terms_and_sends_nothing(console, place, output, monkeypatch):
+    place.post(place.ada)
+    monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
+
+    console["buy"](1, "$3040", place.ben)
+
+    assert "you buy 100 shares for $3,040.00" in output.getvalue()
+    assert place.coin.balanceOf(place.ben) == FUNDS
+
+
+def test_clusters__returned__prints_and_fills_a_data_frame(console, place, output):
+    from pandas import DataFrame
+
+    place.post(place.ada)
+
+    clusters = console["clusters"]()
+
+    assert DataFrame(clusters)["askUsd6"].sum() == 30_400_000
+    assert str(clusters) == output.getvalue().rstrip("\n")
