@@ -30,6 +30,7 @@ class Column:
         names: Its usual names. The first that a header has once counts.
         pattern: Finds it by a part of its name instead. Then a part of `given` is enough too.
         given: The name or position that the user gave, perhaps with a unit.
+        shows_currency: Whether a workbook's numbers keep the currency of their format.
     """
 
     key: str
@@ -37,6 +38,7 @@ class Column:
     is_required: bool = True
     pattern: re.Pattern[str] | None = None
     given: str | None = None
+    shows_currency: bool = False
 
     @property
     def position(self) -> int:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
@@ -327,3 +328,26 @@ def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
         f"{'20' * (len(year) == 2)}{year}-{month:02}-{day:02} {hour:02}:{found['minute']}:{seconds}"
         f"{(found['offset'] or '').upper()}"
     )
+
+
+def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout) -> list[date]:
+    """The day of each (row, text). A later one may show the order of day and month."""
+    times = TimeColumn("date", separator=separator, layout=layout)
+
+    def parse(row: int, text: str) -> date:
+        text = text.strip()
+        if re.fullmatch(r"\d{8}", text):
+            text = f"{text[:4]}-{text[4:6]}-{text[6:]}"
+        if re.fullmatch(r"\d{5}", text):
+            text += ".00000"  # A spreadsheet's number of the day.
+        elif ":" not in text and not re.fullmatch(r"[\d]+(?:[.,][\dE+]+)?", text):
+            text += " 00:00"
+        elif ":" in text:
+            # The day is the one that the file states, in whatever zone.
+            text = re.sub(r"(?<=:\d\d) ?[+-]\d\d:?\d\d$", "", text)
+        return (_EPOCH + times.parse(text, row) * _MICROSECOND).date()
+
+    for row, text in cells:
+        with suppress(AmbiguousTime):
+            parse(row, text)
+    return [parse(row, text) for row, text in cells]

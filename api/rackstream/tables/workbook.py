@@ -35,6 +35,8 @@ _OTHER_FORMATS: Final = {
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.')
 """Parts of a number format that Excel shows as they are."""
 
+_CURRENCY: Final = re.compile(r"[€£¥₹₩₽]|\b[A-Z]{3}\b|\b[A-Z]{1,2}\$")
+
 _SPREADSHEET_DIGITS: Final = 15
 
 
@@ -57,7 +59,9 @@ def workbook_sheets(
         workbook = load_workbook(file, read_only=True, data_only=True)
     with closing(workbook):
         mark = layout.decimal_mark or "."
-        yield {sheet.title: _lines(sheet, mark) for sheet in _sheets(workbook, columns, layout)}
+        shows_currency = any(column.shows_currency for column in columns)
+        sheets = _sheets(workbook, columns, layout)
+        yield {sheet.title: _lines(sheet, mark, shows_currency) for sheet in sheets}
 
 
 @contextmanager
@@ -114,7 +118,7 @@ def _sheets(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> li
     return [sheet for sheet in sheets if headers[sheet].required == headers[best].required]
 
 
-def _lines(sheet: Any, decimal_mark: str) -> Iterator[str]:
+def _lines(sheet: Any, decimal_mark: str, shows_currency: bool = False) -> Iterator[str]:
     writer = csv.writer(_Echo())
     width = 0
     with _refusing_damage():
@@ -127,7 +131,7 @@ def _lines(sheet: Any, decimal_mark: str) -> Iterator[str]:
                 # A CSV file that was opened as a single column.
                 yield f"{cells[0].value}\n"
             else:
-                texts = [_text(cell, decimal_mark) for cell in cells]
+                texts = [_text(cell, decimal_mark, shows_currency) for cell in cells]
                 yield writer.writerow(texts + [""] * (width - len(cells)))
 
 
@@ -138,7 +142,7 @@ class _Echo:
         return line
 
 
-def _text(cell: Any, decimal_mark: str) -> str:
+def _text(cell: Any, decimal_mark: str, shows_currency: bool) -> str:
     """A cell as spreadsheets save it in a CSV file, but with ISO dates."""
     value = cell.value
     if value is None:
@@ -161,7 +165,8 @@ def _text(cell: Any, decimal_mark: str) -> str:
             text = f"{Decimal(text) * 100:f}%"
         elif "e" in text:
             text = f"{Decimal(text):f}"
-        return text.replace(".", decimal_mark)
+        currency = _CURRENCY.search(cell.number_format) if shows_currency else None
+        return text.replace(".", decimal_mark) + (f" {currency[0]}" if currency else "")
     return str(value)
 
 

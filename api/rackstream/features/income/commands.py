@@ -13,15 +13,20 @@ from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
+    InputFile,
     Reference,
     SixDecimals,
     Wallet,
     again_option,
     cluster_argument,
 )
+from rackstream.tables.options import layout_option
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 HOURS_SHOWN: Final = 12
@@ -84,6 +89,63 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
         tx_hash = to_hex(sent.receipt.tx_hash)
         text = f"{price(amount)} paid to cluster {cluster_id}, transaction {tx_hash}"
         run.say(text, amountUsd6=amount)
+
+
+@income.sends("import", signer="whoever received the money, usually the operator")
+@cluster_argument
+@click.argument("path", metavar="FILE", type=InputFile())
+@click.option(
+    "--machine",
+    "machines",
+    type=click.IntRange(0),
+    multiple=True,
+    help="For Vast.ai: the id of a machine of this cluster. Repeatable.",
+)
+@click.option(
+    "--days",
+    type=click.IntRange(1, 3_660),
+    default=1,
+    show_default=True,
+    help="Days that a row covers, up to its date, if it states no period.",
+)
+@click.option("--top-up", is_flag=True, help="Pay the rest of lines that have grown.")
+@layout_option("amount=Gross,reference=Order")
+async def import_statement(
+    run: Run,
+    cluster_id: int,
+    path: Path,
+    machines: tuple[int, ...],
+    days: int,
+    top_up: bool,
+    layout: Layout,
+) -> None:
+    """Pay a cluster what it earned elsewhere, each line of a statement once.
+
+    FILE is a table with date, amount and reference, or the output of `vastai show earnings --raw`.
+    Lines that any account has paid are left out.
+    """
+    from rackstream.features.income.plans.imports import compare, plan_import
+    from rackstream.features.income.statement_file import read_statement
+    from rackstream.formatting import SECONDS_A_DAY, counted, price
+
+    platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
+    lines, notes = read_statement(path, today, layout, machines, days)
+    found = await compare(platform, cluster_id, lines, top_up=top_up)
+    for text in (*notes, *(f"warning: {text}" for text in found.changed)):
+        run.warn(text)
+    counts = f"{len(found.due):,} new, {found.paid:,} paid before, {len(found.changed):,} changed"
+    run.say(f"{counted(len(lines), 'line')}: {counts}", changed=found.changed, notes=notes)
+
+    async def require_unpaid() -> None:
+        from rackstream.errors import Conflict
+
+        if (await compare(platform, cluster_id, lines, top_up=top_up)).due != found.due:
+            raise Conflict("another account has just paid some of these lines: run this again")
+
+    plan = await plan_import(platform, run.address, cluster_id, found.due)
+    if await run.send(plan, recheck=require_unpaid):
+        usd6 = sum(found.due.values())
+        run.say(f"{price(usd6)} paid to cluster {cluster_id}", amountUsd6=usd6)
 
 
 @income.sends("distribute", signer="anybody")

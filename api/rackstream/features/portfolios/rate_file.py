@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import date
 from fractions import Fraction
 from functools import lru_cache
 from itertools import islice
@@ -14,14 +14,14 @@ from typing import Final
 
 from rackstream.errors import InvalidInput, Malformed, TableRefused
 from rackstream.features.portfolios.rates import DailyRates
-from rackstream.formatting import SECONDS_A_DAY, UNIT
+from rackstream.formatting import UNIT
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import shown
 from rackstream.tables.layout import Layout
 from rackstream.tables.numbers import has_no_reading, parse_amounts
 from rackstream.tables.rows import Rows
-from rackstream.tables.times import AmbiguousTime, TimeColumn
+from rackstream.tables.times import parse_days
 
 MAX_DAYS: Final = 40_000
 
@@ -99,7 +99,8 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
     if is_ecb and code != "EUR" and "currency" not in rows:
         return None
     cells = [(row, found) for row, found in rows if found[0].strip() and not rows.is_summary()]
-    days = _days([(row, found[0]) for row, found in cells], rows)
+    dates = parse_days([(row, found[0]) for row, found in cells], rows.separator, layout)
+    days = dict(zip((row for row, _ in cells), dates, strict=True))
     prices = _rates([(row, found[1]) for row, found in cells], "rate", rows)
     if is_ecb:
         source = "ECB euro reference rates"
@@ -140,29 +141,3 @@ def _rates(cells: Sequence[tuple[int, str]], key: str, rows: Rows) -> dict[int, 
         if amount < _MIN_RATE:
             raise TableRefused(f"{name} is {shown(text)}, expected at least 0.001", row=row)
     return {row: Fraction(amount, UNIT) for (row, _), amount in zip(given, amounts, strict=True)}
-
-
-def _days(cells: Sequence[tuple[int, str]], rows: Rows) -> dict[int, date]:
-    """The day of each row. A later row may show the order of day and month."""
-    times = TimeColumn("date", separator=rows.separator, layout=rows.layout)
-
-    def parse(row: int, text: str) -> date:
-        text = text.strip()
-        if re.fullmatch(r"\d{8}", text):
-            text = f"{text[:4]}-{text[4:6]}-{text[6:]}"
-        if re.fullmatch(r"\d{5}", text):
-            text += ".00000"  # A spreadsheet's number of the day.
-        elif ":" not in text and not re.fullmatch(r"[\d]+(?:[.,][\dE+]+)?", text):
-            text += " 00:00"
-        elif ":" in text:
-            # The day is the one that the file states, in whatever zone.
-            text = re.sub(r"(?<=:\d\d) ?[+-]\d\d:?\d\d$", "", text)
-        return date(1970, 1, 1) + timedelta(days=times.parse(text, row) // UNIT // SECONDS_A_DAY)
-
-    days, ambiguous = {}, []
-    for row, text in cells:
-        try:
-            days[row] = parse(row, text)
-        except AmbiguousTime:
-            ambiguous.append((row, text))
-    return days | {row: parse(row, text) for row, text in ambiguous}

@@ -71,6 +71,7 @@ class Run(Observer):
         self._accepted: set[str] | None = None
         self._is_again = False
         self._first: Callable[[], None] | None = None
+        self._recheck: Callable[[], Awaitable[None]] | None = None
         self._result: dict[str, Any] = {}
         self.document: object = None
         self.parts: Sequence[RenderableType] = ()
@@ -118,15 +119,21 @@ class Run(Observer):
     # -- sending ----------------------------------------------------------------------------------
 
     async def send(
-        self, plan: Plan | Planner, *, again: bool = False, first: Callable[[], None] | None = None
+        self,
+        plan: Plan | Planner,
+        *,
+        again: bool = False,
+        first: Callable[[], None] | None = None,
+        recheck: Callable[[], Awaitable[None]] | None = None,
     ) -> Sent:
         """Show a plan, ask, and send it. A plan without steps prints its note and returns an empty
         result. With `--dry-run` or `--from`, the command ends here.
 
         `first` is an action off the chain. It runs after the question and before the steps, also if
-        there are none, and never with `--dry-run`.
+        there are none, and never with `--dry-run`. `recheck` raises if the plan has become wrong
+        while the question was open.
         """
-        self._is_again, self._first = again, first
+        self._is_again, self._first, self._recheck = again, first, recheck
         mode = self.mode
         deployer = None if mode.deployer is None else self._find(mode.deployer)
         signer = self._account if mode.sender is None else Signer(mode.sender)
@@ -172,6 +179,8 @@ class Run(Observer):
                 " any account that pays for gas with --deployer"
             )
         self._ask(plan.terms)
+        if self._recheck is not None:
+            await self._recheck()
         self._do_first()
 
     def _do_first(self) -> None:

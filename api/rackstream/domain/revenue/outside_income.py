@@ -1,0 +1,36 @@
+"""The reference with which a line of a statement from outside is paid to a cluster.
+
+| bytes | content                                       |
+|-------|-----------------------------------------------|
+| 4     | the letters `line`, with their highest bit set |
+| 2     | the first day that it covers, since 1970      |
+| 2     | the number of days                            |
+| 24    | the start of keccak256 of its own reference   |
+
+The hash identifies the line, so a line whose days were changed is still recognised.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rackstream.domain.signing.hashing import keccak256
+
+MAX_DAY: Final = 2**16 - 1
+
+_MARK: Final = bytes(letter | 0x80 for letter in b"line")
+"""No text in UTF-8 begins with these bytes."""
+
+
+def line_id(reference: str) -> bytes:
+    return keccak256(reference.encode())[:24]
+
+
+def pack_line(reference: str, days: range) -> bytes:
+    return _MARK + days.start.to_bytes(2) + len(days).to_bytes(2) + line_id(reference)
+
+
+def unpack_line(word: bytes) -> tuple[bytes, range] | None:
+    """The line's id and days; None for any other reference."""
+    first, count = int.from_bytes(word[4:6]), int.from_bytes(word[6:8])
+    return (word[8:], range(first, first + count)) if word[:4] == _MARK and count else None

@@ -1,0 +1,72 @@
+"""`rackstream income import`: each line is paid once."""
+
+import pytest
+from ape import chain
+
+from rackstream.kit.cli import run
+from tests.support.scenario import USD
+from tests.unit.features.income.test_statement_file import vast
+
+
+@pytest.fixture
+def imported(terminal, books, operator, tmp_path):
+    """Imports a text, and returns what was paid and printed."""
+    books.scenario.give_usd(operator, 1_000 * USD)
+
+    def send(text, options="", account=operator):
+        header = "" if text.startswith("{") else "date,amount,reference\n"
+        (tmp_path / "file").write_text(header + text)
+        before = books.state.received
+        result = terminal.run(f"income import 1 {tmp_path / 'file'} {options}", account)
+        return (books.state.received - before) / USD, result.stdout + result.stderr
+
+    return send
+
+
+def test_import__overlapping_files_and_accounts__pay_each_line_once(imported, terminal, customer):
+    terminal.ok("income pay 1 --dollars 1 --ref A", customer)
+    first, second = "2026-01-01,1,A\n2026-01-02,20,B\n", "2026-01-02,20,B\n2026-01-03,300,C\n"
+
+    assert imported(first, "--dry-run")[0] == 0
+    assert imported(first)[0] == 20
+    paid, said = imported(second, account=customer)
+    assert paid == 300
+    assert "2 lines: 1 new, 1 paid before, 0 changed" in said
+    assert imported(first + second)[0] == 0
+
+
+def test_import__a_changed_line__is_reported_and_topped_up_only_on_request(imported):
+    imported("2026-01-01,10,A\n2026-01-01,10,B\n2026-01-01,10,C\n")
+    changed = "2026-01-01,12,A\n2026-01-01,9,B\n2026-01-02,10,C\n"
+
+    paid, said = imported(changed)
+
+    assert paid == 0
+    assert "0 new, 0 paid before, 3 changed" in said
+    assert "A has changed: $10.00 was paid for 2026-01-01, and the file says $12.00" in said
+    assert [imported(changed, "--top-up")[0] for _ in range(2)] == [2, 0]
+
+
+def test_import__vast_by_account_and_by_machine__pays_no_day_twice_and_names_nobody(imported):
+    assert imported(vast({20_000: 1}, {1: 1}))[0] == 1
+    both = vast({20_000: 3, 20_001: 30}, {1: 11, 2: 22})
+
+    paid, said = imported(both, "--machine 1 --machine 2 --top-up")
+
+    assert paid == 32
+    assert "Ada" not in said
+    assert imported(vast({20_000: 2, 20_001: 20}, {2: 22}), "--top-up")[0] == 0
+
+
+def test_import__paid_by_another_while_it_asks__sends_nothing(imported, books, monkeypatch):
+    def pay_meanwhile():
+        arguments = books.cluster_id, 5 * USD, 3, b"A".ljust(32, b"\0")
+        books.waterfall.receiveIncome(*arguments, sender=books.customer)
+
+    monkeypatch.setattr(run, "ask_to_sign", pay_meanwhile)
+    height = chain.blocks.height
+
+    paid, said = imported("2026-01-01,5,A\n")
+
+    assert (paid, chain.blocks.height) == (5, height + 1)
+    assert "has just paid" in said
