@@ -93,6 +93,12 @@ def percent(part: int, whole: int, *, decimals: int = 2) -> str:
     return f"{number}.{fraction:0{decimals}d} %"
 
 
+def yearly(bps: int) -> str:
+    """A yield or return with one decimal, rounded down."""
+    tenths = bps // 10
+    return f"{'−' if tenths < 0 else ''}{abs(tenths) // 10:,}.{abs(tenths) % 10}%"
+
+
 def coins(wei: int) -> str:
     """An amount of the chain's coin with three significant digits."""
     return f"{Decimal(wei).scaleb(-18).normalize(Context(prec=3)):f}"

@@ -26,7 +26,8 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
-    "votes", "auctions", "notices", "trades", "leases", "share_loans", "portfolios", "power",
+    "votes", "auctions", "notices", "trades", "leases", "outlooks", "share_loans",
+    "portfolios", "power",
 )  # fmt: skip
 """A feature imports only those before it."""
 

@@ -85,7 +85,7 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
     bps = last.holdersUsd6 * 365 * 10_000 // (30 * 1_900 * PRICE)
     assert int(measured["yieldBps"]) == bps
     after = bps - int(measured["writeOffBps"])
-    for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
+    for path in ("/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
         page = text_of(html)
         assert f"Before write-off {bps // 10 / 10:,}%" in page

@@ -131,6 +131,7 @@ async def test_index__related_ended_and_old_leases__do_not_count(server, place):
     for lessee, cents in ((place.ben, 210), (place.ben, 240), (place.cy, 250), (place.cy, 260)):
         place.rent(lessee, 1, 100, cents * 10_000)
     await _documented(server, "/v1/index", region="eu-north-1")
+    assert (await server.get("/v1/clusters/1/outlook")).json()["indexUsd6"] == (await index())[0]
     place.rent(place.scenario.operator, 8, 720, 1)
     place.leases.end(place.rent(place.ben, 8, 720, 1), sender=place.ben)
     assert await index() == ("2200000", 5)

@@ -12,7 +12,8 @@ All data is read from the chain.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain
 from typing import Final
@@ -29,10 +30,11 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block
+from rackstream.chain.views import Block, IncomeKind
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.outside_income import unpack_line
 from rackstream.domain.revenue.plausibility import HOURS
-from rackstream.domain.revenue.revenue_audit import AuditedHour, Payment, Relation, hours_of
+from rackstream.domain.revenue.revenue_audit import AuditedHour, Payment, Relation, Source, hours_of
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
@@ -42,12 +44,34 @@ from rackstream.types import Address, ClusterId, Epoch
 PARALLEL: Final = 8
 """Payments that are examined concurrently; each takes a few requests to the node."""
 
+RELATION_EVENTS: Final = ("RelationDeclared", "RelationEnded")
+
+_SOURCES: Final = {IncomeKind.INFERENCE: Source.INFERENCE, IncomeKind.OTHER: Source.OUTSIDE}
+
+
+def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
+    """The relations that one cluster's RELATION_EVENTS declare, oldest event first."""
+    ended: list[Relation] = []
+    lasting: dict[Address, Relation] = {}
+    for event in events:
+        account = event.fields["account"]
+        if event.name == "RelationDeclared":
+            # For a current relation, a new declaration sets an earlier first epoch.
+            lasting[account] = Relation(account, Epoch(event.fields["fromEpoch"]), None)
+        elif account in lasting:
+            ended.append(replace(lasting.pop(account), last=Epoch(event.fields["toEpoch"])))
+    return [*ended, *lasting.values()]
+
 
 class RevenueAuditor(EventReader):
-    """Audits one cluster on one deployment."""
+    """Audits one cluster on one deployment. Without `finds_payers`, which takes requests for each
+    collection, the payers of inference are unknown."""
 
-    def __init__(self, platform: Platform, cluster_id: ClusterId) -> None:
+    def __init__(
+        self, platform: Platform, cluster_id: ClusterId, finds_payers: bool = True
+    ) -> None:
         super().__init__(platform.client)
+        self._finds_payers = finds_payers
         self._platform = platform
         self._cluster_id = cluster_id
         self._registry = platform.registry
@@ -86,19 +110,19 @@ class RevenueAuditor(EventReader):
         first, _ = await self._registry.epoch_range(self._cluster_id, block=to.number)
         newest = epoch_at(to.time)
         oldest = Epoch(max(newest - count + 1, 0))
-        since = await self._first_block(oldest, to)
+        since = await self.first_block(oldest, to)
         return hours_of(
             [Epoch(epoch) for epoch in range(newest, oldest - 1, -1)],
             min(Epoch(first) if first else newest, newest),
-            await self._measured(since, to.number),
-            await self._paid(since, to.number, most_payments),
+            await self.measured(since, to.number),
+            await self.paid(since, to.number, most_payments),
             await self.relations(to.number, most_relations),
         )
 
     async def doubts(self, count: int) -> list[ClusterDoubt]:
         """The warnings about energy and work in the last `count` hours, and in the day before."""
         to = await self._platform.client.block()
-        since = await self._first_block(Epoch(max(epoch_at(to.time) - count - HOURS, 0)), to)
+        since = await self.first_block(Epoch(max(epoch_at(to.time) - count - HOURS, 0)), to)
         return await self._cross_checks.doubts(self._cluster_id, to, since=since)
 
     async def relations(self, to: int, most: int | None = None) -> list[Relation]:
@@ -106,31 +130,27 @@ class RevenueAuditor(EventReader):
 
         Raises Oversized if there are more than `most` events, Unavailable or ChainError.
         """
-        ended: list[Relation] = []
-        lasting: dict[Address, Relation] = {}
-        seen = 0
+        events = []
         # From the first block on: a current relation may have been declared at any time.
-        async for event in self._cluster_events(
-            self._related, ("RelationDeclared", "RelationEnded"), 0, to
-        ):
-            seen += 1
-            if most is not None and seen > most:
-                raise Oversized("events on related parties", seen, most)
-            account = event.fields["account"]
-            if event.name == "RelationDeclared":
-                # For a current relation, a new declaration sets an earlier first epoch.
-                lasting[account] = Relation(account, Epoch(event.fields["fromEpoch"]), None)
-            elif account in lasting:
-                ended.append(replace(lasting.pop(account), last=Epoch(event.fields["toEpoch"])))
-        return [*ended, *lasting.values()]
+        async for event in self._cluster_events(self._related, RELATION_EVENTS, 0, to):
+            events.append(event)
+            if most is not None and len(events) > most:
+                raise Oversized("events on related parties", len(events), most)
+        return relations_of(events)
 
-    async def _measured(self, since: int, to: int) -> Mapping[Epoch, ClusterFigures]:
+    async def measured(self, since: int, to: int) -> Mapping[Epoch, ClusterFigures]:
+        """The figures that became final in these blocks."""
         return {
             Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
             for event in await self._list_cluster_events(self._oracle, ("FiguresFinal",), since, to)
         }
 
-    async def _paid(self, since: int, to: int, most: int | None) -> list[Payment]:
+    async def lines_before(self, block: int) -> list[Payment]:
+        """The lines of statements that were paid before a block."""
+        events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
+        return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
+
+    async def paid(self, since: int, to: int, most: int | None = None) -> list[Payment]:
         """The payments for the cluster in these blocks: inference, rent, then other income."""
         allocated = await self._list_cluster_events(self._payments, ("IncomeAllocated",), since, to)
         received = [
@@ -146,8 +166,11 @@ class RevenueAuditor(EventReader):
         count = len(allocated) + len(earnings) + len(received)
         if most is not None and count > most:
             raise Oversized("payments in these hours", count, most)
+        royalties = await self._royalties(allocated)
         inference = await map_concurrently(
-            lambda event: self._allocated(event, to), allocated, PARALLEL
+            lambda event: self._allocated(event, royalties[_collection(event)], to),
+            allocated,
+            PARALLEL,
         )
         rent = await self._rent.payments(earnings) if self._rent else []
         others = await map_concurrently(self._received, received, PARALLEL)
@@ -161,19 +184,36 @@ class RevenueAuditor(EventReader):
         seller = await seller_of(self._platform, self._cluster_id, to)
         return seller.payer if seller else None
 
-    async def _allocated(self, event: DecodedEvent, to: int) -> list[Payment]:
+    async def _royalties(self, allocated: Sequence[DecodedEvent]) -> Counter[bytes]:
+        royalties: Counter[bytes] = Counter()
+        if allocated:
+            blocks = allocated[0].log.block_number, allocated[-1].log.block_number
+            for event in await self._events(
+                self._payments, ("RoyaltyAllocated",), *blocks, None, word(self._cluster_id)
+            ):
+                royalties[_collection(event)] += event.fields["amountUsd6"]
+        return royalties
+
+    async def _allocated(self, event: DecodedEvent, royalty: int, to: int) -> list[Payment]:
         epoch, amount = await self._epoch(event), event.fields["amountUsd6"]
-        paid = await self._payers.of(event, to)
-        known = [Payment(epoch, payer, part) for payer, part in paid.items()]
-        unknown = amount - sum(paid.values())
-        return [*known, Payment(epoch, None, unknown)] if unknown else known
+        paid = await self._payers.of(event, to) if self._finds_payers else {}
+        fees = min(event.fields["feeUsd6"] + royalty, amount)
+        return [
+            Payment(epoch, payer, part, Source.INFERENCE, -(-fees * part // amount))
+            for payer, part in (*paid.items(), (None, amount - sum(paid.values())))
+            if part
+        ]
 
     async def _received(self, event: DecodedEvent) -> Payment:
-        epoch = await self._epoch(event)
-        return Payment(epoch, event.fields["payer"], event.fields["amountUsd6"])
+        fields, epoch = event.fields, await self._epoch(event)
+        payment = Payment(epoch, fields["payer"], fields["amountUsd6"], is_direct=True)
+        if line := unpack_line(fields["ref"]):
+            period = range(24 * line[1].start, 24 * line[1].stop)
+            return replace(payment, source=Source.OUTSIDE, period=period)
+        return replace(payment, source=_SOURCES.get(fields["kind"], Source.LEASES))
 
     async def _epoch(self, event: DecodedEvent) -> Epoch:
-        return epoch_at(await self._block_time(event.log.block_number))
+        return epoch_at(event.log.time or await self._block_time(event.log.block_number))
 
     async def _list_cluster_events(
         self, contract: Contract, names: Sequence[str], since: int, to: int
@@ -187,7 +227,7 @@ class RevenueAuditor(EventReader):
         start = max(since, self._blocks[contract.ABI])
         return self._events_oldest_first(contract, names, start, to, word(self._cluster_id))
 
-    async def _first_block(self, epoch: Epoch, to: Block) -> int:
+    async def first_block(self, epoch: Epoch, to: Block) -> int:
         """The first block of an epoch, or the registry's first block if that is later."""
         low, high, begins = self._blocks[self._registry.ABI], to.number, epoch_start(epoch)
         while low < high:
@@ -197,3 +237,7 @@ class RevenueAuditor(EventReader):
             else:
                 high = middle
         return low
+
+
+def _collection(event: DecodedEvent) -> bytes:
+    return event.log.tx_hash + bytes(event.fields["receiptsRoot"])

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import rackstream.cli.cluster_revenue
-import rackstream.features.income.commands  # noqa: F401
+import rackstream.features.income.commands
+import rackstream.features.outlooks.commands  # noqa: F401
 from rackstream.features.clusters.commands import cluster
 from rackstream.kit.cli.options import cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.features.clusters.reader.blocks import BlockReader
+    from rackstream.features.income.sources import PayerReader
     from rackstream.features.notices.notice import Notice
     from rackstream.features.trades.yields import PricedCluster
     from rackstream.kit.cli.run import Run
@@ -23,12 +25,15 @@ async def list_clusters(run: Run) -> None:
     """List all clusters: hardware, status and notices, price and yield, uptime."""
     from rackstream.features.clusters.schemas import clusters_answer
     from rackstream.features.income import reader, tables
+    from rackstream.features.income.sources import PayerReader
     from rackstream.features.notices.notice import marks
     from rackstream.features.trades.tables import price_cells
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
-    found = await _for_investors(run, at, *range(1, at.cluster_count + 1))
+    found = await _for_investors(
+        run, at, PayerReader(run.platform), *range(1, at.cluster_count + 1)
+    )
     readings = [priced.cluster.reading for priced, _ in found]
     document = plain(clusters_answer(at.block, at.cluster_count, 0, readings))
     for listed, (priced, notices) in zip(document["clusters"], found, strict=True):
@@ -45,27 +50,34 @@ async def list_clusters(run: Run) -> None:
 @cluster.reads("view")
 @cluster_argument
 async def view_cluster(run: Run, cluster_id: int) -> None:
-    """Show a cluster's notices, specification, price and yield, and where its income went."""
+    """Show a cluster's notices, specification, price and yield, its payers and its income."""
     from rackstream.features.clusters.schemas import cluster_answer
     from rackstream.features.income import reader, schemas, tables
+    from rackstream.features.income.sources import PayerReader
+    from rackstream.features.outlooks.reader import read_prospects
+    from rackstream.features.outlooks.schemas import payers_answer
+    from rackstream.features.outlooks.tables import payers_table
     from rackstream.features.trades.tables import price_cells
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
     reading, tranches = await at.waterfall(cluster_id)
-    ((priced, notices),) = await _for_investors(run, at, cluster_id)
+    payers = PayerReader(run.platform)
+    ((priced, notices),) = await _for_investors(run, at, payers, cluster_id)
+    found = await read_prospects(run.platform, at, payers, cluster_id)
     waterfall = schemas.waterfall_answer(at.block, reading, tranches)
     run.show(
         plain(cluster_answer(at.block, reading))
-        | {"waterfall": waterfall, **_fields(priced, notices)},
+        | {"waterfall": waterfall, "payers": payers_answer(found), **_fields(priced, notices)},
         *map(str, notices),
         tables.facts_table(priced.cluster, price_cells(priced), await run.platform.now()),
         tables.waterfall_table(reading.income),
+        payers_table(found),
     )
 
 
 async def _for_investors(
-    run: Run, at: BlockReader, *cluster_ids: int
+    run: Run, at: BlockReader, payers: PayerReader, *cluster_ids: int
 ) -> list[tuple[PricedCluster, list[Notice]]]:
     """The prices and notices of these clusters, by id."""
     from rackstream.features.notices.reader import NoticeReader
@@ -73,8 +85,8 @@ async def _for_investors(
     from rackstream.features.trades.yields import read_prices
 
     clusters = list((await at.by_id(cluster_ids)).values())
-    prices = await read_prices(TradeCache(run.platform), None, at, clusters)
-    notices = await NoticeReader(run.platform).of_clusters(at, cluster_ids)
+    prices = await read_prices(TradeCache(run.platform), payers, None, at, clusters)
+    notices = await NoticeReader(run.platform, payers).of_clusters(at, cluster_ids)
     return [(priced, notices[priced.cluster.reading.id]) for priced in prices]
 
 

@@ -31,11 +31,14 @@ from rackstream.features.clusters.documents import DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.routes import routes as clusters_routes
 from rackstream.features.income.routes import routes as income_routes
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.routes import routes as leases_routes
 from rackstream.features.loans.routes import routes as loans_routes
 from rackstream.features.notices.routes import routes as notices_routes
 from rackstream.features.offerings.contract import Offering
 from rackstream.features.offerings.routes import routes as offerings_routes
+from rackstream.features.outlooks.reader import OutlookReader
+from rackstream.features.outlooks.routes import routes as outlooks_routes
 from rackstream.features.payments.gateway_reader import GatewayReader
 from rackstream.features.payments.paid_request import ReceiptReader
 from rackstream.features.payments.routes import BalanceTurns
@@ -80,6 +83,7 @@ ROUTES: Final = (
     notices_routes,
     trades_routes,
     leases_routes,
+    outlooks_routes,
     share_loans_routes,
     portfolios_routes,
     outcomes.routes,
@@ -133,7 +137,7 @@ def create_app(
     held = None if index is None else index.held_clusters
     reader = ChainReader(platform, depth=depth, cache_seconds=cache_seconds, held=held)
     stopping = stopping or asyncio.Event()
-    portfolios = PortfolioReader(platform)
+    portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts, notices = portfolios.accounts, portfolios.accounts.notices
     gateway = None if gateway_url is None else GatewayReader(gateway_url)
     site = Site(
@@ -152,6 +156,7 @@ def create_app(
             Overviews(cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
             *(portfolios, accounts.trades, accounts.leases, accounts.share_loans),
+            *(notices.payers, OutlookReader(notices, accounts.trades, accounts.leases)),
             NoticePolls(reader, accounts, portfolios.notices),
             RateFiles(rate_files),
             *(() if index is None else (index, index.queries)),

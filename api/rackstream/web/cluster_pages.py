@@ -13,13 +13,16 @@ from starlette.exceptions import HTTPException
 
 from rackstream.features.clusters.documents import Document, DocumentFolder
 from rackstream.features.clusters.reader.blocks import ChainReader, ClusterReading
+from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, OfferingReading
+from rackstream.features.outlooks.reader import OutlookReader
+from rackstream.features.outlooks.routes import outlook_section
 from rackstream.features.trades.routes import priced_cluster
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.web.routes import Routes
-from rackstream.kit.web.site import Site, parse_id, site_of
+from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.web.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.history import cluster_history
 from rackstream.web.machine_hours import HOURS, ZOOMS
@@ -34,10 +37,11 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
-    priced, offering, notices, history = await asyncio.gather(
+    priced, offering, notices, section, history = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
         site.get(NoticeReader).of_cluster(reading, number),
+        outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
     )
     found, reporters = priced.cluster.reading, site.find(GpuMapReader)
@@ -50,7 +54,9 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         offering=offering,
         offered=offering and OfferingPage(offering, priced.cluster, reading.block.time),
         notices=notices,
+        section=section,
         prospectus=prospectus,
+        forecast=section and section.found.forecast,
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),
         max_mapped_gpus=reporters and MAX_GPUS,
@@ -62,6 +68,31 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     )
 
 
+@routes.page("/cluster/{cluster_id}/offering")
+async def offering_page(request: Request, cluster_id: str) -> Response:
+    """An offering, with the form to subscribe. A page that has sent a transaction asks for the
+    figures `since` its block.
+    """
+    site = site_of(request)
+    reading = await site.get(ChainReader).since(since_block(request))
+    number = parse_id(cluster_id)
+    found = await site.get(OfferingCache).offering(reading, number)
+    if found is None:
+        raise HTTPException(404)
+    cluster = await cluster_page(reading, number)
+    offering = OfferingPage(found, cluster, reading.block.time)
+    return site.page(
+        "offering.html",
+        reading=reading,
+        cluster=cluster,
+        offering=offering,
+        notices=await site.notices.of_clusters(reading, [number]),
+        sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
+        section=await outlook_section(request, reading, number),
+        prospectus=await site.get(DocumentFolder).prospectus(number, found.terms.prospectus),
+    )
+
+
 @routes.page("/cluster/{cluster_id}/documents/{digest}")
 async def get_document(request: Request, cluster_id: str, digest: str) -> Response:
     """A file that matches the chain. It is a download, because it could be a hostile web page."""
@@ -69,9 +100,9 @@ async def get_document(request: Request, cluster_id: str, digest: str) -> Respon
     reading = await site.get(ChainReader).latest()
     offering = await site.get(OfferingCache).offering(reading, number)
     prospectus, documents = await _documents(site, await reading.cluster(number), offering)
-    file = next(
-        (one for one in (prospectus, *documents) if one and one.sha256.hex() == digest), None
-    )
+    found = await site.get(OutlookReader).find(reading, reading.known(number))
+    files = (prospectus, found.forecast if found else None, *documents)
+    file = next((one for one in files if one and one.sha256.hex() == digest), None)
     content = None if file is None else await asyncio.to_thread(file.read)
     if file is None or content is None:
         raise HTTPException(HTTPStatus.NOT_FOUND)

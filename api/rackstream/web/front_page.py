@@ -1,4 +1,4 @@
-"""The first page: what can be subscribed to or bought, what it yields, and what can go wrong."""
+"""The first page: what can be subscribed to or bought, what it returns, and what can go wrong."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.messages import OfferingPage
 from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
 from rackstream.features.offerings.terms import TermSheet
+from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.trades.routes import priced_clusters
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, site_of
@@ -41,7 +42,11 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
     last = after + len(clusters)
     offerings = [] if after else await _open_offerings(site.get(OfferingCache), reading)
     shown = [*range(after + 1, last + 1), *(page.reading.cluster_id for page, _ in offerings)]
+    outlooks = await asyncio.gather(
+        *(site.get(OutlookReader).find(reading, cluster.id) for cluster in clusters)
+    )
     return {
+        "outlooks": {found.cluster_id: found.outlook for found in outlooks if found},
         "clusters": await priced_clusters(site, reading, clusters),
         "offerings": offerings,
         "notices": await site.get(NoticeReader).of_clusters(reading, shown),

@@ -171,7 +171,7 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
 
     applied = first.run(APPLY)
     assert applied.count("Sign?") == 1
-    assert applied.index("shares would earn") < applied.index("Sign?")
+    assert applied.index("would earn") < applied.index("Sign?")
     assert "Transaction" not in first.run(APPLY)
     assert f'"serve" "--file" "{first.folder}/rackstream.toml"' in first.run(SYSTEMD.split(">")[0])
 

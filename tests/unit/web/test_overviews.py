@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from rackstream.features.trades.yields import ShareYield
+from rackstream.formatting import yearly
 from rackstream.kit.caches import RecentCache
-from rackstream.kit.web.filters import sentence, span, yearly
+from rackstream.kit.web.filters import sentence, span
 from rackstream.web.gpu_map import GpuMap, GpuTime
 
 DAY, USD = 86_400, 10**6

@@ -35,6 +35,7 @@ from rackstream.features.income import commands as income
 from rackstream.features.leases import commands as leases
 from rackstream.features.loans.commands import loans
 from rackstream.features.offerings import commands as offerings
+from rackstream.features.outlooks.commands import show_outlook
 from rackstream.features.payments.commands import payments
 from rackstream.features.portfolios import commands as portfolio
 from rackstream.features.share_loans import commands as share_loans
@@ -166,6 +167,15 @@ class InvestorConsole:
     def cluster(self, cluster_id: int) -> Result:
         """One cluster: its specification, and where its income went."""
         return self._read(view_cluster, cluster_id=cluster_id)
+
+    @_verb("outlook(1, rent_change=-15)")
+    def outlook(self, cluster_id: int, **own: object) -> Result:
+        """What $1,000 returns if rents stay flat or fall.
+
+        `price`, `rent` and `resale` in dollars, and `utilisation` and `rent_change` in per cent,
+        replace the assumptions.
+        """
+        return self._read(show_outlook, cluster_id=cluster_id, **own)
 
     @_verb("statement('0x…', 2026, 'Europe/Berlin')")
     def statement(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Any
 
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
@@ -12,13 +13,29 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.types import Address, Epoch
 
 
+class Source(Enum):
+    INFERENCE = auto()
+    LEASES = auto()
+    OUTSIDE = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """A payment for the cluster; `payer` is None if it cannot be determined."""
+    """A payment for the cluster; `payer` is None if it cannot be determined.
+
+    Attributes:
+        fees_usd6: The part that went to the platform and to the owners of models.
+        is_direct: Whether it went to the waterfall, and not through a lease or a gateway.
+        period: The epochs that a line of a statement covers.
+    """
 
     epoch: Epoch
     payer: Address | None
     amount_usd6: int
+    source: Source = Source.LEASES
+    fees_usd6: int = 0
+    is_direct: bool = False
+    period: range | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from rackstream.chain.views import text_of, word_of
+from rackstream.chain.views import cluster_spec, text_of, word_of
 from rackstream.config_files import (
     Problems,
     as_table,
@@ -31,14 +31,18 @@ from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, Malformed, OutOfRange
 from rackstream.features.clusters import offering_terms
-from rackstream.features.clusters.forecast import (
+from rackstream.features.clusters.gpu_models import gpu_model_or_guess
+from rackstream.features.clusters.offering_terms import OfferingPlan
+from rackstream.features.clusters.outlook import (
     DEFAULT_UTILISATION_BPS,
     PRICE,
     UTILISATION,
     Forecast,
+    Outlook,
+    forecast_outlook,
+    new_deal,
+    offered_outlook,
 )
-from rackstream.features.clusters.gpu_models import gpu_model_or_guess
-from rackstream.features.clusters.offering_terms import OfferingPlan
 from rackstream.features.clusters.terms import IDLE_POWER, SPEC_TERMS, keys_of, parse_flag
 from rackstream.formatting import UNIT, is_formula, price, shares
 from rackstream.types import ZERO_DIGEST, Address, Digest
@@ -113,11 +117,18 @@ class ClusterFile:
         for name, title in zip(ROOT_FIELDS, ("List of GPUs", "Documents"), strict=True):
             root = bytes(self.spec[name])
             yield f"{title}: {f'root {to_hex(root)}' if any(root) else 'none'}."
+        yield from self.outlook().describe()
+
+    def outlook(self) -> Outlook:
+        """By the forecast. Without an offering, all shares cost as much as the hardware."""
+        spec = cluster_spec([self.spec[name] for name in SPEC_FIELDS])
         if self.offering is None:
-            yield from self.forecast.describe(self.spec, self.authorised_shares)
-        else:
-            sold = self.offering.sale.hard_cap * UNIT
-            yield from self.forecast.describe(self.spec, sold, self.offering.loans)
+            price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares
+            deal = new_deal(spec, self.authorised_shares)
+            return forecast_outlook(deal, price_usd6, self.forecast)
+        sale, loans = self.offering.sale, self.offering.loans
+        sold = sale.soft_cap, sale.hard_cap
+        return offered_outlook(spec, sale.price_usd6, sold, loans, self.forecast)
 
     def warnings(self) -> Iterator[str]:
         """Values that the contracts accept, but that are probably mistakes."""
@@ -283,6 +294,7 @@ def _forecast(section: object, gpu_model: str, problems: Problems) -> Forecast |
         Forecast,
         problems.check(PRICE.read, table, gpu_model_or_guess(gpu_model).rent_cents * 10_000),
         problems.check(UTILISATION.read, table, DEFAULT_UTILISATION_BPS),
+        PRICE.key in table,
     )
 
 

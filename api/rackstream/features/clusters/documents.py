@@ -29,6 +29,12 @@ class Document:
     cluster_id: int
     path: Path
     sha256: bytes
+    content: bytes | None = None
+    """Set if the chain has the text itself."""
+
+    @classmethod
+    def of(cls, cluster_id: int, name: str, content: bytes) -> Document:
+        return cls(cluster_id, Path(name), sha256(content).digest(), content)
 
     @property
     def name(self) -> str:
@@ -40,6 +46,8 @@ class Document:
 
     def read(self) -> bytes | None:
         """The content; None if the file has changed since it was listed."""
+        if self.content is not None:
+            return self.content
         with suppress(OSError), self.path.open("rb") as file:
             content = file.read(MAX_BYTES)
             return content if sha256(content).digest() == self.sha256 else None

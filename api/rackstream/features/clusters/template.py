@@ -47,7 +47,7 @@ def cluster_lines(
         line("reserveShare", "10%", "of income after costs, kept to replace hardware"),
         line("reserveTarget", f"${dollars // 5:,}", "until the reserve holds this much"),
         "",
-        "# Only for the estimate of what a share earns; not on chain.",
+        "# For the outlook of what a share earns. An offering publishes it with its terms.",
         f"[{prefix}forecast]",
         line("price", PER_GPU_HOUR.show(rent_usd6), "what a sold hour brings"),
         line("utilisation", "70%", "of the hours are sold"),

@@ -8,6 +8,7 @@ from typing import Any, Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import ClusterStatus, cluster_spec
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
+from rackstream.domain.revenue.income_sources import IncomeSources
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.auctions.messages import describe_per_share
 from rackstream.features.auctions.reader import Sale, Stage
@@ -34,6 +35,8 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "reserve_target_usd6": ("the reserve’s target", price),
 }
 """The fields of a specification whose rise leaves less for holders, with their format."""
+
+MAX_UNPAID_BPS: Final = 2_000
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
 """The first kind says nothing new beside the second."""
@@ -69,6 +72,17 @@ def of_state(cluster: ClusterReading) -> Iterator[Notice]:
         since = epoch_end(Epoch(epoch))
         text = f"No new figures since {utc(since)}: nobody knows what the GPUs did, and {held}."
         yield Notice(Kind.STALE, Weight.WARNING, cluster.id, text, action, since=since, key=epoch)
+
+
+def of_unpaid_hours(cluster_id: ClusterId, income: IncomeSources) -> Iterator[Notice]:
+    unpaid, busy = income.unpaid_gpu_seconds or 0, income.busy_gpu_seconds
+    if unpaid * BPS > busy * MAX_UNPAID_BPS:
+        text = (
+            f"Nobody has paid the cluster for {percent(unpaid, busy)} of the busy GPU-hours of the"
+            f" last 30 days: more than {MAX_UNPAID_BPS // 100} % can mean that income is diverted."
+        )
+        action = _see(cluster_id, "See who pays", "#payers", "cluster view")
+        yield Notice(Kind.UNPAID_HOURS, Weight.WARNING, cluster_id, text, action)
 
 
 def _end(cluster: ClusterReading) -> int | None:

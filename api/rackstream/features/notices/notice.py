@@ -31,6 +31,7 @@ class Kind(StrEnum):
     STALE = "Stale figures"
     DISPUTED = "Disputed figures"
     SUSPENDED = "Suspended"
+    UNPAID_HOURS = "Unpaid GPU time"
     COST_RISE = "Costs will rise"
     DELEGATION = "Delegate to vote"
     VOTE = "Vote"

@@ -18,6 +18,7 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.reader import newest_block
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages
 from rackstream.features.notices.notice import Notice, by_urgency
@@ -44,8 +45,9 @@ class NoticeReader:
     Its methods raise UnknownCluster, Unavailable or ChainError.
     """
 
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
         self._platform = platform
+        self.payers = payers or PayerReader(platform, finds_payers=False)
         self.offerings = OfferingCache(platform)
         self.loans = LoanCache(platform)
         self.votes = VoteReader(platform)
@@ -82,6 +84,9 @@ class NoticeReader:
         notices = [*messages.of_state(cluster), *await self._reserve_draws(cluster, block)]
         if epoch_start(from_epoch) > block.time:
             notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
+        is_running = cluster.registered.status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
+        if is_running and (payers := await self.payers.find(reading, cluster_id)):
+            notices += messages.of_unpaid_hours(cluster_id, payers.income)
         if offering is not None:
             financing = self._of_financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()

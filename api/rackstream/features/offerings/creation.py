@@ -176,6 +176,8 @@ async def finalize(
             return Plan.of(creation, terms=terms, later=later)
         facilities.append(facility)
     constitution = vehicle.step("constitute", cluster_id, facilities, *structs, text=text)
+    # The contract ignores data after its arguments, and the chain keeps it.
+    constitution = replace(constitution, data=constitution.data + cluster.forecast.document)
     return Plan.of(*preparation, constitution, terms=terms)
 
 

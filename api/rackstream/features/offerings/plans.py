@@ -84,7 +84,7 @@ async def subscribe(
         await platform.approval(sender, offering, cost),
         step,
         terms=[
-            *(str(term) for term in sheet.terms() if term.name == "Lock-up"),
+            *(str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")),
             *([sheet.own_lock_up(known)] if known else []),
             *map(str, found.risks.holders),
             *([] if investor == sender else [for_another]),

@@ -6,7 +6,6 @@ import pathlib
 from typing import Annotated, Final
 
 from fastapi import Path, Query, Request, Response
-from starlette.exceptions import HTTPException
 
 from rackstream.errors import TransactionRefused
 from rackstream.features.clusters.documents import DocumentFolder
@@ -25,7 +24,7 @@ from rackstream.features.offerings.schemas import (
 from rackstream.kit.web.api import MAX_PAGE, answer
 from rackstream.kit.web.fields import bare_number
 from rackstream.kit.web.routes import Routes
-from rackstream.kit.web.site import parse_id, since_block, site_of
+from rackstream.kit.web.site import parse_id, site_of
 from rackstream.kit.web.wallet import parse_clusters, simulated_step
 from rackstream.types import UINT32_MAX
 
@@ -64,30 +63,6 @@ async def offerings_page(request: Request, before: str = "") -> Response:
         offerings=[await _page(reading, offering) for offering in found],
         notices=await site.notices.of_clusters(reading, shown),
         before=shown[-1] if len(offered) > len(shown) else None,
-    )
-
-
-@routes.page("/cluster/{cluster_id}/offering")
-async def offering_page(request: Request, cluster_id: str) -> Response:
-    """An offering, with the form to subscribe. A page that has sent a transaction asks for the
-    figures `since` its block.
-    """
-    site = site_of(request)
-    reading = await site.get(ChainReader).since(since_block(request))
-    number = parse_id(cluster_id)
-    found = await site.get(OfferingCache).offering(reading, number)
-    if found is None:
-        raise HTTPException(404)
-    cluster = await cluster_page(reading, number)
-    offering = OfferingPage(found, cluster, reading.block.time)
-    return site.page(
-        "offering.html",
-        reading=reading,
-        cluster=cluster,
-        offering=offering,
-        notices=await site.notices.of_clusters(reading, [number]),
-        sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
-        prospectus=await site.get(DocumentFolder).prospectus(number, found.terms.prospectus),
     )
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 from rackstream.chain.views import Attestation, ClusterSpec
 from rackstream.features.clusters.offering_terms import LoanLimits
+from rackstream.features.clusters.outlook import Forecast, Outlook, offered_outlook
 from rackstream.features.clusters.reader.assurance import Assurance
 from rackstream.features.offerings.contract import OfferingTerms
 from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares, utc
@@ -58,6 +60,20 @@ class TermSheet:
     risks: Sequence[Term]
     has_vote: bool = False
     pays_available_only: bool = False
+    forecast: Forecast | None = None
+    subscribed_shares: int = 0
+
+    @property
+    def outlook(self) -> Outlook:
+        sale = self.sale
+        sold = max(sale.soft_cap_shares, self.subscribed_shares), sale.hard_cap_shares
+        return offered_outlook(self.spec, sale.price_usd6, sold, self.loans, self.forecast)
+
+    @property
+    def outlook_term(self) -> Term:
+        if self.forecast is None:
+            return Term("Outlook", "The issuer has published no forecast of the income.")
+        return Term("Outlook", " ".join(map(str.strip, self.outlook.describe())))
 
     @property
     def max_loans_usd6(self) -> int:
@@ -81,6 +97,7 @@ class TermSheet:
     def terms(self) -> list[Term]:
         return [
             *self._sale(),
+            self.outlook_term,
             Term("GPUs", str(self.assurance)),
             Term("Lock-up", f"{' '.join(self._lock_ups()) or 'None.'} {_NO_EXTENSION}"),
             Term("Holding limits", " ".join(self._holding_limits())),
@@ -93,6 +110,11 @@ class TermSheet:
                 " trustee, it can keep them frozen or move them.",
             ),
             Term("Prospectus", f"SHA-256 {self.sale.prospectus.hex()}"),
+            *(
+                [Term("Forecast", f"SHA-256 {sha256(self.forecast.document).hexdigest()}")]
+                if self.forecast
+                else []
+            ),
             *self.risks,
         ]
 

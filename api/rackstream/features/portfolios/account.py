@@ -17,6 +17,7 @@ from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.income.reader import PortfolioPage, portfolio_page
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.loans import LentReading, read_lent
 from rackstream.features.notices.reader import NoticeReader
@@ -94,9 +95,9 @@ class AccountReader:
     Its methods raise the errors of `ChainClient.request`, or Busy if too many accounts are read.
     """
 
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
         self.platform = platform
-        self.notices = NoticeReader(platform)
+        self.notices = NoticeReader(platform, payers)
         self.trades = TradeCache(platform)
         self.share_loans = ShareLoanCache(platform, self.trades.reader)
         self.leases = LeaseCache(platform)

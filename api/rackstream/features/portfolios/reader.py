@@ -18,6 +18,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
@@ -130,9 +131,9 @@ class Valuation:
 class PortfolioReader:
     """Values accounts. Its methods raise as those of `AccountReader`."""
 
-    def __init__(self, platform: Platform) -> None:
+    def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
         self.platform = platform
-        self.accounts = AccountReader(platform)
+        self.accounts = AccountReader(platform, payers)
         self.notices = WalletNotices(self.accounts)
         self.offers = self.accounts.trades.reader
         self._roles: FollowedBook[_Members] | None = None

@@ -15,6 +15,7 @@ from rackstream.chain.plan import Plan
 from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader, ClusterReading
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.trades.messages import TradeRefused, describe_quote, share_count
 from rackstream.features.trades.orders import Order, Take
@@ -55,7 +56,9 @@ async def priced_clusters(
     site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
 ) -> list[PricedCluster]:
     """`read_prices` with a site's readers."""
-    return await read_prices(site.get(TradeCache), site.find(IndexQueries), reading, clusters)
+    return await read_prices(
+        site.get(TradeCache), site.get(PayerReader), site.find(IndexQueries), reading, clusters
+    )
 
 
 async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:

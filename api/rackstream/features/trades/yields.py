@@ -1,7 +1,8 @@
 """A share's price and yield. Amounts are in 10⁻⁶ dollars.
 
 1. The income is what the waterfall assigned to the holders in the last 30 days. For a younger
-   cluster, and without the index, the period begins when the cluster went live.
+   cluster, and without the index, the period begins when the cluster went live. What related
+   parties paid is deducted, and so is income from outside that is for other days.
 2. The price is that at which $1,000 can be bought. Without such offers there is no price and no
    yield: a past trade can be staged for the cost of gas.
 3. The yield is the income for a year ÷ the price of all shares.
@@ -18,9 +19,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from rackstream.chain.views import ClusterStatus
+from rackstream.domain.revenue.income_sources import IncomeSources
 from rackstream.errors import NotStarted, StoreUnavailable
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.trades.reader import Quotes, TradeCache
 from rackstream.formatting import SECONDS_A_DAY, UNIT
 from rackstream.types import BPS, EPOCH_SECONDS, ClusterId
@@ -71,11 +74,12 @@ class ShareYield:
 @dataclass(frozen=True, slots=True)
 class PricedCluster:
     """A cluster and its market. `earlier_usd6` is what its holders were assigned until 30 days ago;
-    None if the period begins when it went live."""
+    None if the period begins when it went live. `income` is None while it is being read."""
 
     cluster: ClusterPage
     quotes: Quotes
     earlier_usd6: int | None
+    income: IncomeSources | None
 
     @property
     def price_usd6(self) -> int | None:
@@ -91,8 +95,11 @@ class PricedCluster:
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):
             return None
+        if self.income is None:
+            return None
+        assigned_usd6 = reading.income.holders_assigned - (self.earlier_usd6 or 0)
         return ShareYield(
-            reading.income.holders_assigned - (self.earlier_usd6 or 0),
+            max(assigned_usd6 - self.income.excluded_usd6, 0),
             age if self.earlier_usd6 is None else PERIOD_SECONDS,
             now,
             reading.share.supply,
@@ -103,6 +110,7 @@ class PricedCluster:
 
 async def read_prices(
     trades: TradeCache,
+    payers: PayerReader,
     index: IndexQueries | None,
     reading: BlockReader,
     clusters: Sequence[ClusterReading],
@@ -110,13 +118,19 @@ async def read_prices(
     """Raises the errors of `ChainClient.request`."""
     now = reading.block.time
     old = [cluster.id for cluster in clusters if _age(cluster, now) > PERIOD_SECONDS]
-    earlier, quotes = await asyncio.gather(
+    earlier, quotes, paid = await asyncio.gather(
         _assigned_before(index, old, now - PERIOD_SECONDS),
         asyncio.gather(*(trades.quotes(reading.block, cluster.id) for cluster in clusters)),
+        asyncio.gather(*(payers.find(reading, cluster.id) for cluster in clusters)),
     )
     return [
-        PricedCluster(ClusterPage(cluster, now), quoted, earlier.get(cluster.id))
-        for cluster, quoted in zip(clusters, quotes, strict=True)
+        PricedCluster(
+            ClusterPage(cluster, now),
+            quoted,
+            earlier.get(cluster.id),
+            found.income if found else None,
+        )
+        for cluster, quoted, found in zip(clusters, quotes, paid, strict=True)
     ]
 
 

@@ -138,6 +138,23 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
     return _plot(height, text, lines, _in_dollars, body + _ends(ends, height))
 
 
+def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
+    """A line for each case, of the total 10⁻⁶ dollars after each month, against the stake."""
+    lines = _round_values(max(stake_usd6, *(totals[-1] for totals in cases)))
+    height, months, paths = 200, len(cases[0]), ""
+    for number, totals in enumerate(cases, 1):
+        points = (f"L{n} {_level(usd6, lines, height):.2f}" for n, usd6 in enumerate(totals, 1))
+        paths += f'<path class="line case{number}" d="M0 {height}{"".join(points)}"/>'
+    level = round(_level(stake_usd6, lines, height))
+    marks = f'<line class="stake" x2="100%" y1="{level}" y2="{level}"/>'
+    for month in range(0, months + 1, 12 * (1 + months // 84) if months > 11 else 3):
+        side = " first" if not month else " last" if 10 * month > 9 * months else ""
+        label = month or "month 0"
+        at = _percent(month, months)
+        marks += f'<text class="label{side}" x="{at}" y="{height + 17}">{label}</text>'
+    return _plot(height, text, lines, _in_dollars, marks + _stretched(months, height, paths))
+
+
 def strips(
     rows: Mapping[str, Sequence[tuple[int, int, int]]], ends: tuple[str, str], text: str
 ) -> str:

@@ -30,12 +30,6 @@ def percent(part: int, whole: int) -> str:
     return formatting.percent(part, whole).replace(" ", "")
 
 
-def yearly(bps: int) -> str:
-    """A yield with one decimal, rounded down."""
-    tenths = bps // 10
-    return f"{'−' if tenths < 0 else ''}{abs(tenths) // 10:,}.{abs(tenths) % 10}%"
-
-
 def span(seconds: int) -> str:
     """A length of time in days or hours, with a decimal if it needs one, rounded down."""
     name, size = ("day", SECONDS_A_DAY) if seconds >= 2 * SECONDS_A_DAY else ("hour", EPOCH_SECONDS)
@@ -124,7 +118,7 @@ FILTERS = {
     "money": money,
     "rate": rate,
     "percent": percent,
-    "yearly": yearly,
+    "yearly": formatting.yearly,
     "span": span,
     "mills": mills,
     "hours": hours,

@@ -109,13 +109,10 @@ def test_describe__stated_prices__says_what_a_share_would_earn(path):
 
     lines = list(cluster_file.read(path, ["authorisedShares=1000"]).describe())
 
-    # 70,080 GPU-hours at 395 W × 1.3 × $0.0929 and $0.25; a tenth of $49,216.89 is reserved.
-    assert lines[-4:] == [
-        "Estimate: with 50% of the hours sold at $2.00/GPU-hour, a year brings $70,080.",
-        "  Paid first: energy $3,343, other costs $17,520, reserve $4,921.",
-        "  Each of 1,000 shares would earn $44.29 a year.",
-        "  Income covers the costs from $0.60/GPU-hour.",
-    ]
+    # Five years of 70,080 GPU-hours at $1.00 less 395 W × 1.3 × $0.0929 and $0.25, for $300,000.
+    assert lines[-5].startswith("At $300.00 a share, with 50% of the GPU-hours sold at $2.00 today")
+    assert lines[-4] == "  Rents stay flat: $820 back, −6.7% a year, never paid back."
+    assert "the issuer’s forecast" in lines[-1]
 
 
 @pytest.mark.parametrize("name", [*gpu_models.KNOWN_NAMES, "Unheard-of 9000"])

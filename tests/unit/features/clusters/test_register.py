@@ -82,7 +82,7 @@ def test_register__new_cluster__shows_its_terms_asks_once_and_opens_funding(
 
     assert "up to 1,000 shares named “Rackstream Node 1” (RACK1)" in result.stderr
     assert "bought for $300,000.00 and written off over 5 years" in result.stderr
-    assert result.stderr.index("shares would earn") < result.stderr.index("Sign?")
+    assert result.stderr.index("would earn") < result.stderr.index("Sign?")
     assert (result.stderr.count("Sign?"), result.stderr.count("Transaction 0x")) == (1, 5)
     assert Record(terminal.records).system().waterfall.paysAvailableOnly(1)
     assert_open_for_funding(terminal)

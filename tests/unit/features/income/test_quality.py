@@ -240,3 +240,14 @@ def test_quality__a_day_of_full_power_without_work__warns_as_the_audit_does(
     (found,) = audit.to_json()["warnings"]
     assert (found["from"], found["to"]) == (books.start, books.start + 24 * EPOCH_SECONDS)
     assert found["text"].startswith("24,000 Wh were reported")
+
+
+def test_paid__inference__less_its_fees_is_what_the_cluster_received(record, books, charged):
+    since, before = chain.blocks.height + 1, books.state.received
+    charged(3 * USD, 5 * USD)
+    to = chain.blocks.height
+
+    (paid,) = record.read(lambda platform: RevenueAuditor(platform, ClusterId(1)).paid(since, to))
+
+    assert paid.amount_usd6 == 8 * USD
+    assert paid.amount_usd6 - paid.fees_usd6 == books.state.received - before

@@ -21,6 +21,7 @@ def path(tmp_path_factory, record):
     now = int(chain.pending_timestamp)
     path = tmp_path_factory.mktemp("sponsor") / "cluster.toml"
     text = SPONSORS_FILE.replace("2030-03-01", utc(now + 10 * DAY)[:10])
+    text += '[forecast]\nprice = "$2.40"\nutilisation = "80%"\n'
     path.write_text(text.replace("2030-09-01", utc(now + 100 * DAY)[:10]))
     path.with_name("prospectus.pdf").write_bytes(b"the prospectus")
     return path

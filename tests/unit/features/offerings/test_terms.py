@@ -49,6 +49,26 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
     assert "or 50% of your money back" in first_page
 
 
+async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash(
+    record, scenario, holder, cluster
+):
+    scenario.attest(holder)
+    scenario.give_usd(holder, 2_000 * USD)
+    digest = sha256(cluster.forecast.document).hexdigest()
+    async with visiting(record.deployment) as site:
+        page = text_of((await site.get("/cluster/1/offering")).text)
+        served = await site.get(f"/cluster/1/documents/{digest}")
+        outlook = (await site.get("/v1/clusters/1/outlook")).json()
+        wallet = await site.get(f"/portfolio/{holder}/subscribe?clusters=1&shares=20")
+
+    assert f"Forecast SHA-256 {digest}" in page
+    assert 'price = "$2.40/GPU-hour"' in served.text
+    assert (outlook["basis"], outlook["utilisationBps"]) == ("forecast", 8_000)
+    for sentence in cluster.outlook().results():
+        assert sentence in page
+        assert sentence in wallet.json()["text"]
+
+
 async def test_prospectus__in_the_folder__is_served_only_while_it_matches(record, tmp_path):
     file, other = tmp_path / "<img src=x>.html", tmp_path / "private.txt"
     file.write_bytes(PROSPECTUS)

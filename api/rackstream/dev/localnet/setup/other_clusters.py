@@ -25,6 +25,10 @@ from rackstream.features.clusters.offering_terms import (
     OfferingPlan,
     SaleTerms,
 )
+from rackstream.features.clusters.outlook import Forecast
+from rackstream.features.clusters.plans import add_related_party
+from rackstream.features.income.plans.imports import plan_import
+from rackstream.features.income.statement_file import Line
 from rackstream.features.offerings import plans as offerings
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.files import load_trace
@@ -38,6 +42,8 @@ SECOND_PRICE_USD6 = 2_750_000
 """The price of a leased H100-hour that was busy: $1.10 at 40 % utilisation."""
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
 """Whole shares, of $10 each."""
+
+_OUTSIDE_USD6 = 48 * USD
 
 _SUBSCRIPTIONS = {dev_accounts.HOLDERS[2]: 1_200, dev_accounts.HOLDERS[3]: 600}
 
@@ -100,7 +106,10 @@ def second_telemetry(cluster_id: ClusterId, state: Path, anchor_ms: int) -> Tele
 
 
 async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
-    """Take eight H100s with simulated chips live, which are measured from `anchor_ms` on."""
+    """Take eight H100s with simulated chips live, which are measured from `anchor_ms` on.
+
+    One customer is related to the operator, which also brings in two days' income from outside.
+    """
     cluster_id, operator = await next_cluster_id(actors), dev_accounts.SECOND_OPERATOR
     gpus = second_telemetry(cluster_id, state, anchor_ms).gpus
     spec = spec_of(f"H100-NVL+{SECOND_FAMILY}", "us-east-1", SECOND_GPUS, 12_000 * USD, gpus) | {
@@ -115,6 +124,12 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
     await actors.fund(operator)
     await actors.admit(operator)
     await issue(actors, cluster_id, cluster, operator, operator, SECOND_HOLDERS)
+    related = dev_accounts.CUSTOMERS[2].address
+    await actors.run(operator, add_related_party, cluster_id, related, None, bytes(32))
+    today = anchor_ms // 1_000 // SECONDS_A_DAY
+    line = Line("marketplace payout 1", range(today, today + 2), _OUTSIDE_USD6)
+    await actors.fund(operator, line.usd6)
+    await actors.run(operator, plan_import, cluster_id, {line: line.usd6})
     return cluster_id
 
 
@@ -132,7 +147,7 @@ async def open_offering(actors: Actors, documents: Path) -> None:
     sale = replace(plan.sale, prospectus=hashlib.sha256(prospectus).digest())
     cluster = ClusterFile(
         "Rackstream Cluster 3", "RACK3", None, sale.hard_cap * SHARE, spec, None,
-        replace(plan, sale=sale),
+        replace(plan, sale=sale), Forecast(2_500_000, 7_000, is_stated=True),
     )  # fmt: skip
     await actors.fund(sponsor)
     await offer(actors, cluster_id, cluster, sponsor)

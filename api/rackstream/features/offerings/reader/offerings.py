@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
@@ -13,13 +14,16 @@ import structlog
 from rackstream.chain.contracts import At, Contract, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.verification import HistoryMissing, past_transaction
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import ChainError, Unavailable
+from rackstream.errors import ChainError, InvalidInput, Unavailable
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.offering_terms import SPARE_SYMBOL, LoanLimits
+from rackstream.features.clusters.outlook import Forecast
 from rackstream.features.clusters.reader.assurance import read_assurance
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.offerings.contract import (
@@ -169,7 +173,17 @@ class OfferingReader:
             offering.risks.holders,
             has_vote=offering.has_vote,
             pays_available_only=bool(available_only),
+            forecast=await self._forecast(constituted.log.tx_hash, constituted.log.block_number),
+            subscribed_shares=offering.totals.subscribed_shares,
         )
+
+    @cached()
+    async def _forecast(self, tx_hash: bytes, block: int) -> Forecast | None:
+        """The forecast is in the data of the transaction that fixed the terms."""
+        with suppress(HistoryMissing, InvalidInput):
+            if sent := await past_transaction(self._platform.client, to_hex(tx_hash), block):
+                return Forecast.find(bytes.fromhex(sent["input"][2:]))
+        return None
 
     async def constitution(self, cluster_id: ClusterId, block: int) -> DecodedEvent:
         """The charter is only in this event, which the Vehicle emits when it offers the shares."""

@@ -1,0 +1,171 @@
+"""Who paid a cluster in the last 30 days, set against the work of its GPUs.
+
+A payment is related if its payer was declared so, or if an officer of the cluster buys inference or
+a lease. What an officer pays in directly is income from outside: it counts, but is shown apart.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source, is_billing_known
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
+
+WINDOW_HOURS: Final = 30 * 24
+STATEMENT_LAG_HOURS: Final = 35 * 24
+"""A monthly statement arrives after its month. Until then, the one before gives the rate."""
+
+
+@dataclass(frozen=True)
+class IncomeSources:
+    """The income of `hours` whole hours and of the running one, in 10⁻⁶ dollars.
+
+    Attributes:
+        inference_usd6: Including the platform's fee and royalties.
+        payers, largest_bps: Their number, and the largest one's part of what they paid. Accounts
+            that pass on income from outside do not count.
+        unknown_usd6: From payers behind a contract.
+        unpaid_gpu_seconds: Busy time that was not billed, and that no income from outside covers.
+            None if customers paid, but the agents do not report which time was billed.
+        covered_usd6, covered_gpu_seconds: The income from outside that is for the measured hours,
+            whenever it was paid, and the busy time in its periods.
+        customers_usd6: What the cluster received from unrelated customers on chain.
+        excluded_usd6: Related income, and income from outside that is for other hours.
+        outside_rate_usd6: The income from outside for as many hours, by its latest periods.
+    """
+
+    hours: int
+    inference_usd6: int
+    leases_usd6: int
+    outside_usd6: int
+    payers: int
+    largest_bps: int
+    related_usd6: int
+    unknown_usd6: int
+    measured_hours: int
+    energy_wh: int
+    contracted_gpu_seconds: int
+    busy_gpu_seconds: int
+    unpaid_gpu_seconds: int | None
+    covered_usd6: int
+    covered_gpu_seconds: int
+    customers_usd6: int
+    excluded_usd6: int
+    outside_rate_usd6: int
+
+    @property
+    def total_usd6(self) -> int:
+        return self.inference_usd6 + self.leases_usd6 + self.outside_usd6
+
+    @property
+    def per_busy_hour_usd6(self) -> int | None:
+        """The income of a busy GPU-hour, without related parties and fees."""
+        return _per_hour(self.customers_usd6 + self.covered_usd6, self.busy_gpu_seconds)
+
+    @property
+    def outside_per_busy_hour_usd6(self) -> int | None:
+        return _per_hour(self.covered_usd6, self.covered_gpu_seconds)
+
+
+def income_sources(
+    first: Epoch,
+    now: Epoch,
+    measured: Mapping[Epoch, ClusterFigures],
+    payments: Sequence[Payment],
+    relations: Sequence[Relation],
+    officers: Collection[Address],
+) -> IncomeSources:
+    """Add up the window that ends in the epoch `now`, for a cluster that went live in `first`.
+
+    `payments` also has earlier ones that state a period.
+    """
+
+    def is_related(payment: Payment) -> bool:
+        if payment.period is not None:
+            return False
+        is_own = payment.payer in officers and payment.source is not Source.OUTSIDE
+        return is_own or any(relation.covers(payment) for relation in relations)
+
+    payments = [
+        replace(one, source=Source.OUTSIDE) if one.is_direct and one.payer in officers else one
+        for one in payments
+    ]
+    window = range(max(first, now - WINDOW_HOURS), now)
+    hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}
+    paid = [payment for payment in payments if payment.epoch > now - WINDOW_HOURS]
+    unrelated = [payment for payment in paid if not is_related(payment)]
+    by_source: Counter[Source] = Counter()
+    by_payer: Counter[Address | None] = Counter()
+    for payment in paid:
+        by_source[payment.source] += payment.amount_usd6
+        is_passed_on = payment.source is Source.OUTSIDE and payment.payer in officers
+        if payment.period is None and not is_passed_on:
+            by_payer[payment.payer] += payment.amount_usd6
+    unknown = by_payer.pop(None, 0)
+
+    # A payment that states no period counts as the income of the 30 days before it.
+    stated = [(one.period, one.amount_usd6) for one in payments if one.period is not None]
+    monthly = [one for one in unrelated if one.source is Source.OUTSIDE and one.period is None]
+    spans = stated + [(range(p.epoch - WINDOW_HOURS, p.epoch), p.amount_usd6) for p in monthly]
+    periods = {period for period, _ in spans}
+    covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
+    rate = sum(one.amount_usd6 for one in monthly) * len(window) // WINDOW_HOURS
+    end = min(max((period.stop for period, _ in stated if period.start < now), default=0), now)
+    if end > max(first, now - STATEMENT_LAG_HOURS):
+        latest = range(max(first, end - WINDOW_HOURS), end)
+        rate += _spread(stated, latest) * len(window) // len(latest)
+
+    contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
+    on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
+    # Billed time counts as paid, unless a whole month has brought nothing.
+    is_paid = on_chain or len(window) < WINDOW_HOURS
+    unpaid = sum(
+        hour.busy_gpu_seconds - (hour.billable_gpu_seconds if is_paid else 0)
+        for epoch, hour in hours.items()
+        if epoch not in covered
+    )
+    billable = sum(hour.billable_gpu_seconds for hour in hours.values())
+    is_known = not unpaid or is_billing_known(contracted, billable, on_chain)
+    covered_usd6 = _spread(spans, range(window.start, max(hours, default=0) + 1))
+    outside = sum(one.amount_usd6 for one in unrelated if one.source is Source.OUTSIDE)
+    related = by_source.total() - sum(one.amount_usd6 for one in unrelated)
+    return IncomeSources(
+        hours=len(window),
+        inference_usd6=by_source[Source.INFERENCE],
+        leases_usd6=by_source[Source.LEASES],
+        outside_usd6=by_source[Source.OUTSIDE],
+        payers=len(by_payer),
+        largest_bps=max(by_payer.values(), default=0) * BPS // (by_payer.total() or 1),
+        related_usd6=related,
+        unknown_usd6=unknown,
+        measured_hours=len(hours),
+        energy_wh=sum(hour.energy_wh for hour in hours.values()),
+        contracted_gpu_seconds=contracted,
+        busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours.values()),
+        unpaid_gpu_seconds=unpaid if is_known else None,
+        covered_usd6=covered_usd6,
+        covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
+        customers_usd6=sum(
+            one.amount_usd6 - one.fees_usd6 for one in unrelated if one.source is not Source.OUTSIDE
+        ),
+        excluded_usd6=related + max(outside - rate, 0),
+        outside_rate_usd6=rate,
+    )
+
+
+def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
+    """The part of the amounts that falls into these epochs, if each is even over its period."""
+    return sum(
+        usd6
+        * max(min(period.stop, epochs.stop) - max(period.start, epochs.start), 0)
+        // len(period)
+        for period, usd6 in amounts
+    )
+
+
+def _per_hour(usd6: int, gpu_seconds: int) -> int | None:
+    return usd6 * EPOCH_SECONDS // gpu_seconds if gpu_seconds else None

@@ -1,0 +1,191 @@
+"""What a cluster's shares pay until the end of its hardware's life, under stated assumptions.
+
+1. Each month of 730 hours earns rent × utilisation × GPU-hours. The rent changes after each month.
+2. The exact model divides it between operator, lenders, reserve and holders.
+3. After the last month the GPUs are sold, and the reserve is released. Open debts are paid first.
+
+A loan in default keeps taking all income. The model does not guess whether its lenders sell the
+GPUs. Amounts are in 10⁻⁶ dollars, and results are rounded against the holder.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from dataclasses import dataclass, replace
+from functools import cached_property, lru_cache
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+from rackstream.domain.revenue.debt_service import DebtService
+from rackstream.domain.revenue.exact_model import (
+    GRACE_SECONDS,
+    HOUR,
+    LifeModel,
+    LoanModel,
+    Month,
+    Payday,
+    paydays,
+)
+from rackstream.domain.revenue.waterfall_replay import CostTerms
+from rackstream.types import BPS
+
+MONTH_HOURS: Final = 730
+MAX_RENT_USD6: Final = 1_000 * 10**6
+
+_SHARE: Final = 10**6
+_CENT: Final = 10**4
+_ONE: Final = 10**9
+"""Monthly factors are counted in 1/_ONE."""
+
+
+class Debt(NamedTuple):
+    """A loan, and what it is owed when the outlook starts."""
+
+    service: DebtService
+    owed_usd6: int
+    grace_seconds: int = GRACE_SECONDS
+    is_swept: bool = False
+
+
+@dataclass(frozen=True)
+class Deal:
+    """A cluster at the Unix second `now`, with `hours` of life left and `shares` in 10⁻⁶ share.
+
+    Attributes:
+        idle_wh, busy_wh: The energy of all GPUs in an hour at 0 % and at 100 % utilisation.
+        debts: By seniority.
+        shortfall_usd6: Running cost that the operator still lacks.
+    """
+
+    terms: CostTerms
+    idle_wh: int
+    busy_wh: int
+    shares: int
+    hours: int
+    now: int = 0
+    debts: tuple[Debt, ...] = ()
+    reserve_usd6: int = 0
+    shortfall_usd6: int = 0
+
+
+@dataclass(frozen=True)
+class Assumptions:
+    """The price of a share, today's rent of a busy GPU-hour and its change in a year, and the price
+    of one GPU at the end."""
+
+    price_usd6: int
+    rent_usd6: int
+    utilisation_bps: int
+    rent_change_bps: int = 0
+    resale_usd6: int = 0
+
+
+@dataclass(frozen=True)
+class Case:
+    """The result of one set of assumptions. Months count from 1."""
+
+    deal: Deal
+    assumed: Assumptions
+
+    @cached_property
+    def months(self) -> list[Payday]:
+        """The last one includes the resale and the reserve."""
+        deal = self.deal
+        model = LifeModel(deal.terms, deal.now, (deal.shares,), reserve=deal.reserve_usd6)
+        model.operator = -deal.shortfall_usd6
+        model.receive(deal.reserve_usd6 - deal.shortfall_usd6)
+        for service, owed, grace, is_swept in deal.debts:
+            prepaid = service.lent_usd6 - owed
+            loan = LoanModel(service, deal.now, grace, prepaid=prepaid, is_swept=is_swept)
+            model.loans.append(loan)
+        *months, last = paydays(model, self._operation())
+        end, resale = deal.now + deal.hours * HOUR, self.assumed.resale_usd6 * deal.terms.gpu_count
+        operator, lenders, reserve = model.operator, model.lenders, model.reserve
+        holders = model.holders
+        repaid, _, proceeds = model.wind_up(resale, end)
+        # The reserve is released once the hour of the retirement is reported.
+        model.report(1, 0, deal.terms.gpu_count)
+        model.distribute(end + HOUR)
+        closing = last._replace(
+            income_usd6=last.income_usd6 + resale,
+            operator_usd6=last.operator_usd6 + model.operator - operator,
+            lenders_usd6=last.lenders_usd6 + model.lenders - lenders + repaid,
+            reserve_usd6=last.reserve_usd6 - reserve,
+            holders_usd6=last.holders_usd6 + model.holders - holders + proceeds,
+        )
+        return [*months, closing]
+
+    def _operation(self) -> list[Month]:
+        deal, busy_bps = self.deal, self.assumed.utilisation_bps
+        energy_wh = max(deal.idle_wh + (deal.busy_wh - deal.idle_wh) * busy_bps // BPS, 0)
+        rent, factor = self.assumed.rent_usd6 * _ONE, _monthly(self.assumed.rent_change_bps)
+        months = []
+        for start in range(0, deal.hours, MONTH_HOURS):
+            hours = min(MONTH_HOURS, deal.hours - start)
+            earned = deal.terms.gpu_count * hours * busy_bps * rent // (BPS * _ONE)
+            months.append(Month(hours, energy_wh, earned, earned))
+            rent = rent * factor // _ONE
+        return months
+
+    @property
+    def stake_usd6(self) -> int:
+        """The price of all shares."""
+        return -(-self.deal.shares * self.assumed.price_usd6 // _SHARE)
+
+    def back_by_month(self, invested_usd6: int) -> list[int]:
+        """The total that an investment has received after each month."""
+        totals = accumulate(month.holders_usd6 for month in self.months)
+        return [total * invested_usd6 // self.stake_usd6 for total in totals]
+
+    def back_usd6(self, invested_usd6: int) -> int:
+        """The total that an investment receives."""
+        return sum(month.holders_usd6 for month in self.months) * invested_usd6 // self.stake_usd6
+
+    @cached_property
+    def return_bps(self) -> int:
+        """The internal rate of return a year. The search ends at a doubling in each month."""
+
+        def is_above(factor: int) -> bool:
+            balance = self.stake_usd6 * _ONE
+            for month in self.months:
+                balance = balance * factor // _ONE - month.holders_usd6 * _ONE
+            return balance > 0
+
+        factor = bisect_left(range(1, 2 * _ONE), True, key=is_above)
+        return factor**12 * BPS // _ONE**12 - BPS
+
+    @cached_property
+    def payback_month(self) -> int | None:
+        totals = enumerate(self.back_by_month(self.stake_usd6), 1)
+        return next((month for month, total in totals if total >= self.stake_usd6), None)
+
+    @cached_property
+    def lowest_dscr_bps(self) -> int | None:
+        ratios = (month.coverage_bps for month in self.months)
+        return min((ratio for ratio in ratios if ratio is not None), default=None)
+
+    @cached_property
+    def default_month(self) -> int | None:
+        return next((n for n, month in enumerate(self.months, 1) if month.is_default), None)
+
+    @cached_property
+    def break_even_rent_usd6(self) -> int | None:
+        """The lowest rent today, in whole cents, that pays the stake back; None if none does."""
+
+        def pays_back(cents: int) -> bool:
+            case = Case(self.deal, replace(self.assumed, rent_usd6=cents * _CENT))
+            return case.payback_month is not None
+
+        enough = 256
+        while not pays_back(enough):
+            if enough * _CENT > MAX_RENT_USD6:
+                return None
+            enough *= 4
+        return bisect_left(range(enough), True, key=pays_back) * _CENT
+
+
+@lru_cache(maxsize=64)
+def _monthly(change_bps: int) -> int:
+    """The monthly factor that makes this change in twelve months."""
+    year = (BPS + change_bps) * _ONE**12
+    return bisect_left(range(2 * _ONE), True, key=lambda factor: factor**12 * BPS >= year)

@@ -1,0 +1,250 @@
+"""A cluster's outlook in three cases, in the words of all pages and commands.
+
+This module has the outlook of a cluster that is not built yet. `features/outlooks` has the others.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from functools import lru_cache
+from typing import Final
+
+from rackstream.chain.views import ClusterSpec
+from rackstream.config_files import check_keys
+from rackstream.domain.revenue.debt_service import DebtService
+from rackstream.domain.revenue.outlook import MAX_RENT_USD6, Assumptions, Case, Deal, Debt
+from rackstream.domain.revenue.repayment_tables import level_payments
+from rackstream.domain.revenue.waterfall_replay import CostTerms
+from rackstream.errors import Malformed
+from rackstream.features.clusters.offering_terms import LoanLimits
+from rackstream.features.clusters.terms import DOLLARS, PER_GPU_HOUR, PERCENT, Term
+from rackstream.formatting import UNIT, dollars, price, yearly
+from rackstream.types import BPS, EPOCH_SECONDS, Epoch
+
+PRICE: Final = Term("price", "price", PER_GPU_HOUR, (0, MAX_RENT_USD6), (50_000, 20 * UNIT))
+UTILISATION: Final = Term("utilisation", "utilisation", PERCENT, (1, BPS), (500, BPS))
+
+DEFAULT_UTILISATION_BPS: Final = 7_000
+RENT_CHANGES_BPS: Final = (0, -1_000, -2_000)
+STAKE_USD6: Final = 1_000 * UNIT
+LOAN_PAYMENTS: Final = 36
+"""Assumed for a loan that has no table yet."""
+
+NO_ADVICE: Final = "This is a calculation, not advice or a promise."
+
+_OWN: Final = {
+    "price": ("price_usd6", Term("price", "price", DOLLARS, (1, 10**15))),
+    "rent": ("rent_usd6", replace(PRICE, key="rent", field="rent")),
+    "utilisation": ("utilisation_bps", UTILISATION),
+    "resale": ("resale_usd6", Term("resale", "resale", DOLLARS, (0, 10**13))),
+    "rent_change": ("rent_change_bps", Term("rent change", "rent change", PERCENT, (0, BPS))),
+}
+"""The assumptions that a user can type: each one's field, and its unit and limits."""
+
+_DOCUMENT: Final = re.compile(
+    rb"# The issuer's forecast\n\[forecast\]\n"
+    rb'price = "(\$[\d,]{1,5}\.\d{2,6})/GPU-hour"\nutilisation = "(\d{1,3}(?:\.\d\d?)?%)"\n'
+)
+
+_case: Final = lru_cache(maxsize=256)(Case)
+"""Visitors share the cases, and the figures that these have computed."""
+
+
+@dataclass(frozen=True)
+class Forecast:
+    """This part of all GPU-hours is sold, at this price. Sold hours draw the maximum power."""
+
+    price_usd6: int = UNIT
+    utilisation_bps: int = DEFAULT_UTILISATION_BPS
+    is_stated: bool = False
+    """Whether the price is the issuer's, and not a default for the GPU model."""
+
+    @property
+    def document(self) -> bytes:
+        """The text that is published with an offering's terms; empty unless it is stated."""
+        text = (
+            "# The issuer's forecast\n[forecast]\n"
+            f'price = "{PER_GPU_HOUR.show(self.price_usd6)}"\n'
+            f'utilisation = "{PERCENT.show(self.utilisation_bps)}"\n'
+        )
+        return text.encode() if self.is_stated else b""
+
+    @classmethod
+    def find(cls, data: bytes) -> Forecast | None:
+        """The only such document in a transaction's data."""
+        found = _DOCUMENT.findall(data)
+        if len(found) != 1:
+            return None
+        rent, busy = (text.decode() for text in found[0])
+        forecast = cls(PER_GPU_HOUR.parse(rent, "price"), PERCENT.parse(busy, "utilisation"), True)
+        return forecast if 0 < forecast.utilisation_bps <= BPS else None
+
+
+class Basis(StrEnum):
+    """The source of rent and utilisation."""
+
+    MEASURED = "measured"
+    FORECAST = "forecast"
+    OWN = "own"
+    NONE = "none"
+
+
+@dataclass(frozen=True)
+class Outlook:
+    """`outside_usd6` is the part of the rent that the operator has reported from outside. `notes`
+    say where the figures come from, and `warning` why they say little."""
+
+    deal: Deal
+    assumed: Assumptions
+    basis: Basis
+    notes: tuple[str, ...] = ()
+    warning: str | None = None
+    outside_usd6: int = 0
+    changes_bps: tuple[int, ...] = RENT_CHANGES_BPS
+
+    @property
+    def missing(self) -> str | None:
+        """The reason why there are no cases."""
+        if self.deal.hours <= 0:
+            return (
+                "There is no outlook: the hardware is retired, past its life, or was never bought."
+            )
+        if self.basis is Basis.NONE:
+            return "Nothing is measured yet, and the issuer has published no forecast. Name a rent."
+        return None if self.assumed.price_usd6 else "The shares have no price. Name one."
+
+    @property
+    def cases(self) -> list[Case]:
+        changes = () if self.missing else self.changes_bps
+        return [_case(self.deal, replace(self.assumed, rent_change_bps=bps)) for bps in changes]
+
+    def without_outside(self, case: Case) -> Case:
+        """The case without the income from outside."""
+        rent_usd6 = case.assumed.rent_usd6 - self.outside_usd6
+        return _case(self.deal, replace(case.assumed, rent_usd6=rent_usd6))
+
+    def assuming(self, **typed: object) -> Outlook:
+        """The outlook with the assumptions that a user typed. Raises InvalidInput."""
+        check_keys(typed, _OWN, "the assumptions")
+        texts = {name: str(value).strip() for name, value in typed.items() if value is not None}
+        own = {_OWN[name][0]: _read(_OWN[name][1], text) for name, text in texts.items() if text}
+        outlook = replace(self, assumed=replace(self.assumed, **own))
+        if "rent_change_bps" in own:
+            outlook = replace(outlook, changes_bps=(own["rent_change_bps"],))
+        if "rent_usd6" in own:
+            outlook = replace(outlook, basis=Basis.OWN, outside_usd6=0)
+        if own:
+            keys = ", ".join(term.key for field, term in _OWN.values() if field in own)
+            outlook = replace(outlook, notes=(f"Your own figures replace: {keys}.", *self.notes))
+        return outlook
+
+    @property
+    def premise(self) -> str:
+        assumed, resale = self.assumed, self.assumed.resale_usd6
+        return (
+            f"At {price(assumed.price_usd6)} a share, with {PERCENT.show(assumed.utilisation_bps)}"
+            f" of the GPU-hours sold at {price(assumed.rent_usd6)} today, for"
+            f" {len(self.cases[0].months)} months, and"
+            f" {f'a resale at {price(resale)} a GPU' if resale else 'no resale'}"
+        )
+
+    def results(self) -> Iterator[str]:
+        """A sentence for each case."""
+        for case in self.cases:
+            payback, default = case.payback_month, case.default_month
+            yield (
+                f"{name_of(case)}: {dollars(case.back_usd6(STAKE_USD6), decimals=0)} back,"
+                f" {return_of(case)} a year,"
+                f" {f'paid back in month {payback}' if payback else 'never paid back'}"
+                f"{f', a loan defaults in month {default}' if default else ''}."
+            )
+
+    def describe(self) -> list[str]:
+        """The cases and their sources in plain lines."""
+        if self.missing:
+            return [self.missing]
+        heading = f"{self.premise}, {dollars(STAKE_USD6, decimals=0)} would earn:"
+        return [heading, *(f"  {line}" for line in (*self.results(), *self.notes))]
+
+
+def name_of(case: Case) -> str:
+    change = case.assumed.rent_change_bps
+    direction = "rise" if change > 0 else "fall"
+    return f"Rents {direction} {PERCENT.show(abs(change))} a year" if change else "Rents stay flat"
+
+
+def return_of(case: Case) -> str:
+    """The return, rounded to the nearest tenth of a per cent."""
+    return yearly(case.return_bps + 5)
+
+
+def _read(term: Term, text: str) -> int:
+    """A percentage needs no "%", and only the rent's change has a sign."""
+    is_negative = term.key == "rent change" and text.startswith(("-", "−"))
+    number = text[is_negative:]
+    if term.unit is PERCENT and not number.endswith("%"):
+        if re.fullmatch(r"0?\.\d*[1-9]\d*", number):
+            raise Malformed(term.key, text, "a percentage with its sign, such as 70% or 0.7%")
+        number += "%"
+    return term.read({term.key: number}) * (-1 if is_negative else 1)
+
+
+def new_deal(spec: ClusterSpec, shares: int, debts: Iterable[Debt] = ()) -> Deal:
+    """A cluster at the start of its life, with `shares` in 10⁻⁶ share."""
+    terms = CostTerms(
+        Epoch(0),
+        spec.gpu_count,
+        spec.gpu_max_power_watts,
+        spec.pue_bps,
+        spec.tariff_usd6_per_kwh,
+        spec.contracted_rate_usd6_per_gpu_hour,
+        spec.reserve_share_bps,
+        spec.reserve_target_usd6,
+    )
+    idle, busy = (spec.gpu_count * w for w in (spec.gpu_idle_power_watts, spec.gpu_max_power_watts))
+    hours = spec.depreciation_life_seconds // EPOCH_SECONDS
+    return Deal(terms, idle, busy, shares, hours, debts=tuple(debts))
+
+
+def planned_debt(usd6: int, rate_bps: int, now: int = 0) -> Debt:
+    return Debt(DebtService(usd6, rate_bps, now, level_payments(rate_bps, LOAN_PAYMENTS)), usd6)
+
+
+def forecast_outlook(deal: Deal, price_usd6: int, forecast: Forecast | None) -> Outlook:
+    if forecast is None:
+        return Outlook(deal, Assumptions(price_usd6, 0, DEFAULT_UTILISATION_BPS), Basis.NONE)
+    source = "the issuer’s forecast" if forecast.is_stated else "a rough guess for this GPU model"
+    assumed = Assumptions(price_usd6, forecast.price_usd6, forecast.utilisation_bps)
+    note = f"Rent and utilisation are {source}. Nothing of it is measured."
+    return Outlook(deal, assumed, Basis.FORECAST, (note,))
+
+
+def offered_outlook(
+    spec: ClusterSpec,
+    price_usd6: int,
+    sold: tuple[int, int],
+    loans: Sequence[LoanLimits],
+    forecast: Forecast | None,
+) -> Outlook:
+    """The outlook of an offering that sells at least and at most `sold` whole shares.
+
+    It borrows as much as the terms allow, and sells as many shares as the hardware then needs.
+    """
+    loans = [loan for loan in loans if not loan.is_spare]
+    equity = spec.price_paid_usd6 - sum(loan.principal_usd6 for loan in loans)
+    shares = min(max(-(-equity // price_usd6), sold[0]), sold[1])
+    gap, debts = spec.price_paid_usd6 - shares * price_usd6, []
+    notes = [f"It assumes that {shares:,} shares are sold."]
+    for loan in loans:
+        if (lent := min(gap, loan.principal_usd6)) > 0:
+            gap -= lent
+            debts.append(planned_debt(lent, loan.rate_bps))
+            notes.append(
+                f"A loan of {dollars(lent, decimals=0)} at {PERCENT.show(loan.rate_bps)} is repaid"
+                f" first, in {LOAN_PAYMENTS} equal payments."
+            )
+    outlook = forecast_outlook(new_deal(spec, shares * UNIT, debts), price_usd6, forecast)
+    return replace(outlook, notes=(*outlook.notes, " ".join(notes)))

@@ -1,0 +1,141 @@
+"""Reads who paid a cluster in the last 30 days, and who holds its offices."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.audit.revenue_auditor import RELATION_EVENTS, RevenueAuditor, relations_of
+from rackstream.chain import roles
+from rackstream.chain.contracts import RelatedParties
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources, income_sources
+from rackstream.domain.revenue.revenue_audit import Payment
+from rackstream.domain.signing.eip712 import word
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.kit.caches import cached, in_time
+from rackstream.types import Address, ClusterId, Epoch
+
+READINGS_KEPT: Final = 200
+
+_OFFICES: Final = {
+    roles.OPERATOR: "operator",
+    roles.TRUSTEE: "trustee",
+    roles.TRANSFER_AGENT: "transfer agent",
+}
+
+
+@dataclass(frozen=True, eq=False)
+class Payers:
+    """A cluster's income at a block. `related` has its officers, and all declared accounts."""
+
+    reading: BlockReader
+    income: IncomeSources
+    offices: Mapping[str, list[Address]]
+    related: frozenset[Address]
+
+
+class PayerReader:
+    """Reads each payment once. A result may be `max_age_seconds` old; it names its block.
+
+    `finds_payers` is that of `RevenueAuditor`.
+    """
+
+    def __init__(
+        self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
+    ) -> None:
+        self._platform, self._finds_payers = platform, finds_payers
+        self._max_age_seconds = max_age_seconds
+        self._recent: dict[int, tuple[float, BlockReader]] = {}
+        self._history: dict[ClusterId, _History] = {}
+
+    async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
+        """Raises UnknownCluster, Unavailable or ChainError."""
+        known, now = reading.known(cluster_id), time.monotonic()
+        self._recent = {key: kept for key, kept in self._recent.items() if kept[0] > now}
+        _, recent = self._recent.setdefault(known, (now + self._max_age_seconds, reading))
+        return await self._read(recent, known)
+
+    async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
+        """As `read`. A server does not wait for a long first reading, and gets None meanwhile."""
+        payers = self.read(reading, cluster_id)
+        return await (in_time("payers", payers) if self._max_age_seconds else payers)
+
+    @cached(READINGS_KEPT)
+    async def _read(self, reading: BlockReader, cluster_id: ClusterId) -> Payers:
+        platform, block = self._platform, reading.block
+        at, now = block.number, epoch_at(block.time)
+        if cluster_id not in self._history:
+            self._history[cluster_id] = _History(platform, cluster_id)
+        history = self._history[cluster_id]
+        (measured, payments), declared, grants, (first, _), issuer = await asyncio.gather(
+            history.until(block, RevenueAuditor(platform, cluster_id, self._finds_payers)),
+            history.relations.until(at),
+            history.grants.until(at),
+            platform.registry.epoch_range(cluster_id, block=at),
+            self._issuer(cluster_id, at),
+        )
+        offices = issuer | {office: [] for office in _OFFICES.values()}
+        for event in grants:
+            holders = offices[_OFFICES[event.fields["roleId"] >> 32]]
+            holders[:] = [account for account in holders if account != event.fields["account"]]
+            holders += [event.fields["account"]] if event.name == "RoleGranted" else []
+        # An officer stays related after it has left its office.
+        officers = {event.fields["account"] for event in grants}.union(*issuer.values())
+        relations = relations_of(declared)
+        income = income_sources(Epoch(first or now), now, measured, payments, relations, officers)
+        related = frozenset(officers).union(relation.account for relation in relations)
+        return Payers(reading, income, offices, related)
+
+    async def _issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
+        if vehicle := await find_vehicle(self._platform, cluster_id):
+            return {"sponsor": [await vehicle.read("sponsor", block=at)]}
+        return {"issuer": [await self._platform.registry.read("issuerOf", cluster_id, block=at)]}
+
+
+class _History:
+    """One cluster's events. Hours and payments are dropped when they leave the window."""
+
+    def __init__(self, platform: Platform, cluster_id: ClusterId) -> None:
+        self._client = platform.client
+        related, start = platform.get(RelatedParties), platform.block_of("RelatedParties")
+        self.relations = FollowedEvents(related, RELATION_EVENTS, start, [word(cluster_id)])
+        self.grants = FollowedEvents(
+            platform.authority,
+            ["RoleGranted", "RoleRevoked"],
+            platform.block_of("Authority"),
+            [word(roles.over(office, cluster_id)) for office in _OFFICES],
+        )
+        self._last: Block | None = None
+        self._measured: dict[Epoch, ClusterFigures] = {}
+        self._payments: list[Payment] = []
+        self._turn = asyncio.Lock()
+
+    async def until(
+        self, block: Block, auditor: RevenueAuditor
+    ) -> tuple[dict[Epoch, ClusterFigures], list[Payment]]:
+        to, oldest = block.number, Epoch(max(epoch_at(block.time) - WINDOW_HOURS, 0))
+        async with self._turn:
+            last, measured, payments = self._last, self._measured, self._payments
+            if last and last.number <= to and await self._client.block(last.number) == last:
+                since = last.number + 1
+            else:
+                since = await auditor.first_block(oldest, block)
+                measured, payments = {}, await auditor.lines_before(since)
+            if since <= to:
+                hours, paid = await asyncio.gather(
+                    auditor.measured(since, to), auditor.paid(since, to)
+                )
+                measured, payments = {**measured, **hours}, [*payments, *paid]
+            self._measured = {epoch: hour for epoch, hour in measured.items() if epoch >= oldest}
+            self._payments = [one for one in payments if one.period or one.epoch >= oldest]
+            self._last = block
+            return self._measured, self._payments

@@ -1,0 +1,1 @@
+"""What a cluster's shares will return, and who pays the cluster."""

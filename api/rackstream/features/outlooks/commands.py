@@ -1,0 +1,76 @@
+"""`rackstream cluster outlook`."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from rackstream.features.clusters.commands import cluster
+from rackstream.kit.cli.needs import Needs
+from rackstream.kit.cli.nouns import Verb
+from rackstream.kit.cli.options import ID, InputFile
+
+if TYPE_CHECKING:
+    from rackstream.kit.cli.run import Run
+
+
+@click.argument("cluster_id", metavar="[CLUSTER]", type=ID, required=False)
+@click.option("--file", "path", type=InputFile(), help="A cluster's file. It needs no chain.")
+@click.option(
+    "--price", metavar="DOLLARS", help="Of a share. Default: the market's or the issue's."
+)
+@click.option("--rent", metavar="DOLLARS", help="Of a busy GPU-hour today.")
+@click.option("--utilisation", metavar="PERCENT", help="The part of the GPU-hours that is sold.")
+@click.option("--rent-change", metavar="PERCENT", help="A year, such as -15%. Gives one case.")
+@click.option("--resale", metavar="DOLLARS", help="Of one GPU at the end of its life. Default: 0.")
+async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
+    """Show what $1,000 returns if rents stay flat, or fall by 10 % or 20 % a year.
+
+    A live cluster starts from its last 30 days, any other from the issuer's forecast. --json also
+    has each month's cash.
+    """
+    from rackstream.features.income.reader import newest_block
+    from rackstream.features.income.sources import PayerReader
+    from rackstream.features.outlooks import reader, schemas, tables
+
+    at, payers = await newest_block(run.platform), PayerReader(run.platform)
+    found = await reader.read_prospects(run.platform, at, payers, cluster_id)
+    outlook = found.outlook.assuming(**typed)
+    run.show(schemas.outlook_answer(outlook, found), *tables.outlook_parts(outlook))
+
+
+def _show_file(path: Path, is_json: bool, typed: dict[str, object]) -> None:
+    from rackstream.features.clusters import cluster_file
+    from rackstream.features.outlooks import schemas, tables
+    from rackstream.kit.cli.json_output import plain
+    from rackstream.kit.cli.tables import standard_output
+
+    outlook = cluster_file.read(path, needs_gpus=False).outlook().assuming(**typed)
+    if is_json:
+        click.echo(json.dumps(plain(schemas.outlook_answer(outlook)), indent=2))
+    else:
+        standard_output().print(*tables.outlook_parts(outlook), sep="\n", highlight=False)
+
+
+class _OutlookVerb(Verb):
+    """With `--file`, it connects to no chain."""
+
+    def invoke(self, ctx: click.Context) -> None:
+        from rackstream.kit.cli.failures import reported
+
+        typed = {str(parameter.name): ctx.params[str(parameter.name)] for parameter in self.own}
+        cluster_id, path = typed.pop("cluster_id"), typed.pop("path")
+        if (cluster_id is None) == (path is None):
+            raise click.UsageError("name either a cluster or --file", ctx)
+        if path is None:
+            super().invoke(ctx)
+            return
+        with reported():
+            _show_file(path, ctx.params["is_json"], typed)
+
+
+show_outlook: Final = _OutlookVerb("outlook", _show, Needs())
+cluster.add_command(show_outlook)

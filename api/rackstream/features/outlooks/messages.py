@@ -1,0 +1,101 @@
+"""The rows of an outlook and of a cluster's payers, for pages and terminals alike."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from rackstream.domain.revenue.outlook import Case
+from rackstream.features.clusters.outlook import Outlook, return_of
+from rackstream.formatting import CENT, counted, dollars, percent, price, utc
+from rackstream.types import EPOCH_SECONDS
+
+if TYPE_CHECKING:
+    from rackstream.features.outlooks.reader import Prospects
+
+
+def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
+    """By its name, each figure of all cases."""
+
+    def month(number: int | None, otherwise: str) -> str:
+        return f"month {number}" if number else otherwise
+
+    def dscr(case: Case) -> str:
+        bps = case.lowest_dscr_bps
+        return "–" if bps is None else f"{bps // 100 / 100:.2f}"
+
+    def break_even(case: Case) -> str:
+        return "none" if case.break_even_rent_usd6 is None else dollars(case.break_even_rent_usd6)
+
+    def unbacked(case: Case) -> str:
+        return return_of(outlook.without_outside(case))
+
+    rows: dict[str, Callable[[Case], str]] = {
+        "Money back": lambda case: dollars(case.back_usd6(invested_usd6)),
+        "Return a year (IRR)": return_of,
+        **({"Return without income from outside": unbacked} if outlook.outside_usd6 else {}),
+        "Paid back in": lambda case: month(case.payback_month, "never"),
+        "Rent today that breaks even": break_even,
+    }
+    if outlook.deal.debts:
+        rows["Lowest income ÷ loan payment (DSCR)"] = dscr
+        rows["A loan defaults in"] = lambda case: month(case.default_month, "no month")
+    return {name: [show(case) for case in outlook.cases] for name, show in rows.items()}
+
+
+def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
+    """Name, value and explanation of each figure."""
+    income, until, unpaid = found.income, found.contracted_until, found.income.unpaid_gpu_seconds
+
+    related = percent(income.related_usd6, income.total_usd6 or 1, decimals=1)
+    outside = "reported by the operator"
+    if income.covered_gpu_seconds:
+        outside += (
+            f": {dollars(income.covered_usd6)} is for {_hours(income.covered_gpu_seconds)} busy"
+            f" GPU-hours of this period, {_cents(income.outside_per_busy_hour_usd6)} each"
+        )
+    elif income.outside_usd6:
+        outside += "; none of it is for busy hours of this period"
+    largest = (
+        f"the largest brings {income.largest_bps // 100} % of what they paid"
+        if income.payers
+        else ""
+    )
+    return [
+        ("Inference", dollars(income.inference_usd6), "before fees and royalties"),
+        ("Leases", dollars(income.leases_usd6), "rent for whole GPUs"),
+        ("From outside", dollars(income.outside_usd6), outside),
+        ("Payers", f"{income.payers:,}", largest),
+        (
+            "Related parties",
+            dollars(income.related_usd6),
+            f"{related} of the income, left out of yield and outlook",
+        ),
+        ("Unknown payers", dollars(income.unknown_usd6), "they paid through a contract"),
+        (
+            "Rent under contract",
+            dollars(found.contracted_usd6),
+            f"until {utc(until)}" if until else "no lease is booked ahead",
+        ),
+        (
+            "Busy, but not paid for",
+            "Unknown" if unpaid is None else _hours(unpaid),
+            "the operator does not report which GPU time was paid for"
+            if unpaid is None
+            else f"of {_hours(income.busy_gpu_seconds)} busy GPU-hours",
+        ),
+        ("A busy GPU-hour brought", _cents(income.per_busy_hour_usd6), "without related parties"),
+    ]
+
+
+def period_of(found: Prospects) -> str:
+    days, hours = found.income.hours // 24, found.income.hours
+    return f"the last {counted(days, 'day') if days > 1 else counted(hours or 1, 'hour')}"
+
+
+def _hours(gpu_seconds: int) -> str:
+    return f"{gpu_seconds / EPOCH_SECONDS:,.1f}"
+
+
+def _cents(usd6: int | None) -> str:
+    return "–" if usd6 is None else price(usd6) if usd6 < CENT else dollars(usd6)

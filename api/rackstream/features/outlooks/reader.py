@@ -1,0 +1,218 @@
+"""Reads the figures from which a cluster's outlook starts.
+
+A live cluster starts from its last 30 days and its debt. Before that, the issuer's forecast is all
+there is.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block, ClusterStatus
+from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
+from rackstream.domain.revenue.outlook import Assumptions, Deal, Debt
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.clusters import outlook as outlooks
+from rackstream.features.clusters.documents import Document
+from rackstream.features.clusters.outlook import Basis, Outlook
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.income.sources import READINGS_KEPT, PayerReader, Payers
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.leases.reader.price_index import gpu_prices
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.features.notices.notice import Kind, marks
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.features.offerings.contract import OfferingState
+from rackstream.features.offerings.reader.offerings import unless_broken
+from rackstream.features.offerings.terms import TermSheet
+from rackstream.features.trades.reader import TradeCache
+from rackstream.formatting import UNIT, counted, dollars, price
+from rackstream.kit.caches import cached
+from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
+
+
+@dataclass(frozen=True)
+class Prospects:
+    """A cluster's outlook and its payers at a block.
+
+    Attributes:
+        contracted_usd6: The rent of unrelated lessees for hours that are still to come. The last of
+            them ends at the Unix second `contracted_until`.
+        index_usd6: The lease price index of the cluster's GPU model, if there is one.
+    """
+
+    block: Block
+    cluster_id: int
+    outlook: Outlook
+    income: IncomeSources
+    offices: Mapping[str, list[Address]]
+    contracted_usd6: int
+    contracted_until: int | None
+    index_usd6: int | None
+    forecast: Document | None
+
+
+class OutlookReader:
+    """Shares the readers of `notices`. Raises UnknownCluster, Unavailable or ChainError."""
+
+    def __init__(self, notices: NoticeReader, trades: TradeCache, leases: LeaseCache) -> None:
+        self._notices, self._trades, self._leases = notices, trades, leases
+
+    async def read(self, reading: BlockReader, cluster_id: int) -> Prospects:
+        """The result is as old as `PayerReader` allows."""
+        payers = await self._notices.payers.read(reading, cluster_id)
+        return await self._read(payers, cluster_id)
+
+    async def find(self, reading: BlockReader, cluster_id: ClusterId) -> Prospects | None:
+        """For a page: None while the payments are being read, or if a contract is broken."""
+        payers = await self._notices.payers.find(reading, cluster_id)
+        return await unless_broken(self._read(payers, cluster_id), cluster_id) if payers else None
+
+    @cached(READINGS_KEPT)
+    async def _read(self, payers: Payers, cluster_id: int) -> Prospects:
+        reading, block, offerings = payers.reading, payers.reading.block, self._notices.offerings
+        (cluster, tranches), offering, loans, quotes, (book, new_leases) = await asyncio.gather(
+            reading.waterfall(cluster_id),
+            offerings.offering(reading, cluster_id),
+            self._notices.loans.loans(reading, cluster_id),
+            self._trades.quotes(block, cluster_id),
+            asyncio.gather(self._leases.leases(block), self._leases.new_leases(block)),
+        )
+        sheet = await offerings.term_sheet(block, offering) if offering else None
+        forecast = sheet.forecast if sheet else None
+        if sheet and not cluster.registered.first_epoch:
+            outlook = sheet.outlook
+        else:
+            awaits_gpus = offering is not None and offering.awaits_gpus
+            debts = tuple(_debts(loans, sheet, awaits_gpus)) if loans and sheet else ()
+            deal = _deal(cluster, debts, block.time)
+            outlook = _outlook(cluster, deal, payers.income, sheet, quotes.ask_usd6)
+        warnings = [outlook.warning] if outlook.warning else []
+        if tranches and not loans:
+            warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
+        if offering and Kind.AUCTION in marks(await self._notices.of_cluster(reading, cluster_id)):
+            warnings.insert(
+                0, "The GPUs are being auctioned. If they are sold, none of this holds."
+            )
+        outlook = replace(outlook, warning=" ".join(warnings) or None)
+        has_failed = offering is not None and offering.state is OfferingState.FAILED
+        if has_failed or cluster.registered.status is ClusterStatus.RETIRED:
+            outlook = replace(outlook, deal=replace(outlook.deal, hours=0))
+        index_usd6 = gpu_prices(new_leases, cluster.spec.gpu_model)[0].median_usd6
+        if index_usd6 is not None:
+            note = f"The price index of leases of this GPU model is {price(index_usd6)} an hour."
+            outlook = replace(outlook, notes=(*outlook.notes, note))
+        now = epoch_at(block.time)
+        leases = [
+            lease
+            for lease in book.of_cluster(cluster.id)
+            if lease.rent_from_usd6(now) and lease.lessee not in payers.related
+        ]
+        agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6} if loans else ()
+        return Prospects(
+            block,
+            cluster_id,
+            outlook,
+            payers.income,
+            {**payers.offices, **({"lenders’ agent": sorted(agents)} if agents else {})},
+            sum(lease.rent_from_usd6(now) for lease in leases),
+            max((lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None),
+            index_usd6,
+            Document.of(cluster_id, "forecast.toml", forecast.document) if forecast else None,
+        )
+
+
+async def read_prospects(
+    platform: Platform, reading: BlockReader, payers: PayerReader, cluster_id: int
+) -> Prospects:
+    """For a command."""
+    reader = OutlookReader(
+        NoticeReader(platform, payers), TradeCache(platform), LeaseCache(platform)
+    )
+    return await reader.read(reading, cluster_id)
+
+
+def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:
+    """The loans, with the part of the hardware's price that they are still to pay."""
+    financing, undrawn = loans.financing, loans.undrawn_usd6
+    if awaits_gpus:
+        undrawn = loans.hardware.price_paid_usd6 - financing.shares_sold_usd6 - financing.lent_usd6
+    for loan, limit in zip(loans.loans, sheet.loans, strict=True):
+        state, terms = loan.state, loan.state.terms
+        is_open = sheet.now < state.starts_at
+        room = terms.principal_usd6 - state.lent_usd6 if is_open else 0
+        if not (is_open or state.lent_usd6):
+            room = limit.principal_usd6
+        more = 0 if limit.is_spare else max(min(undrawn, room), 0)
+        undrawn -= more
+        if is_open or state.lent_usd6:
+            service = replace(loan.service, lent_usd6=state.lent_usd6 + more)
+            if loan.debt_usd6 + more:
+                yield Debt(service, loan.debt_usd6 + more, terms.grace_seconds, state.is_swept)
+        elif more:
+            yield outlooks.planned_debt(more, limit.rate_bps, sheet.now)
+
+
+def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
+    income, first = cluster.income, cluster.registered.first_epoch
+    supply = cluster.share.supply if cluster.share and first else 0
+    deal = outlooks.new_deal(cluster.spec, supply or cluster.registered.authorised_shares, debts)
+    return replace(
+        deal,
+        now=now,
+        hours=deal.hours - (max(epoch_at(now) - first, 0) if first else 0),
+        reserve_usd6=income.reserve_assigned - income.reserve_drawn,
+        shortfall_usd6=max(income.operator_shortfall - income.undistributed, 0),
+    )
+
+
+def _outlook(
+    cluster: ClusterReading,
+    deal: Deal,
+    income: IncomeSources,
+    sheet: TermSheet | None,
+    ask_usd6: int | None,
+) -> Outlook:
+    cost_usd6 = cluster.spec.price_paid_usd6 * UNIT // deal.shares
+    price_usd6 = ask_usd6 or (sheet.sale.price_usd6 if sheet else cost_usd6)
+    forecast = sheet.forecast if sheet else None
+    is_starting = forecast and income.hours < WINDOW_HOURS and not income.total_usd6
+    if income.hours and cluster.reports.meters.epoch and not is_starting:
+        outlook = _measured(deal, price_usd6, income)
+    else:
+        outlook = outlooks.forecast_outlook(deal, price_usd6, forecast)
+    notes = list(outlook.notes)
+    if owed := sum(debt.owed_usd6 for debt in deal.debts):
+        notes.append(f"Loans of {dollars(owed, decimals=0)}, drawn or planned, are paid first.")
+    if not ask_usd6:
+        notes.append("Too few shares are for sale to give a price, so it is that of their issue.")
+    return replace(outlook, notes=tuple(notes))
+
+
+def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
+    """Rent × utilisation gives the measured income, and the utilisation the measured energy."""
+    # Leases also pay for GPUs that stand idle.
+    busy_bps = income.busy_gpu_seconds * BPS // (income.contracted_gpu_seconds or 1) or BPS
+    sold = income.hours * deal.terms.gpu_count * busy_bps
+    rent, outside = (
+        usd6 * BPS // sold // 100 * 100
+        for usd6 in (income.customers_usd6, income.outside_rate_usd6)
+    )
+    if income.measured_hours:
+        span = deal.busy_wh - deal.idle_wh
+        idle_wh = income.energy_wh // income.measured_hours - span * busy_bps // BPS
+        deal = replace(deal, idle_wh=idle_wh, busy_wh=idle_wh + span)
+    notes = ["Rent, utilisation and energy are measured, over the last 30 days at most."]
+    if income.related_usd6:
+        notes.append(f"{dollars(income.related_usd6)} from related parties is left out.")
+    if outside:
+        notes.append(f"{price(outside)} of the rent is from outside, as reported by the operator.")
+    warning = None
+    if income.measured_hours < WINDOW_HOURS * 9 // 10:
+        hours = counted(income.measured_hours, "hour")
+        warning = f"Only {hours} of the last 30 days are measured: too little to rely on."
+    assumed = Assumptions(price_usd6, rent + outside, busy_bps)
+    return Outlook(deal, assumed, Basis.MEASURED, tuple(notes), warning, outside)

@@ -1,0 +1,105 @@
+"""REST routes of outlooks and payers, and the section that pages show of them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Annotated, Final
+
+from fastapi import Query, Request, Response
+
+from rackstream.errors import InvalidInput
+from rackstream.features.clusters.outlook import (
+    RENT_CHANGES_BPS,
+    STAKE_USD6,
+    Outlook,
+    name_of,
+    return_of,
+)
+from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
+from rackstream.features.outlooks import messages
+from rackstream.features.outlooks.reader import OutlookReader, Prospects
+from rackstream.features.outlooks.schemas import (
+    OutlookAnswer,
+    PayersAnswer,
+    outlook_answer,
+    payers_answer,
+)
+from rackstream.kit.web.api import ClusterIdPath, answer
+from rackstream.kit.web.fields import parse_dollars
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import site_of
+
+_FIELDS: Final = ("price", "rent", "utilisation", "resale", "rent_change")
+_MAX_INVESTED_USD6: Final = 10**18
+
+routes: Final = Routes(
+    Path(__file__).parent,
+    "clusters",
+    {
+        "case_name": name_of,
+        "return_of": return_of,
+        "case_rows": messages.case_rows,
+        "payer_rows": messages.payer_rows,
+        "period_of": messages.period_of,
+    },
+)
+
+
+@dataclass(frozen=True)
+class OutlookSection:
+    """The outlook with a visitor's figures, or without them and with the `error` in them."""
+
+    found: Prospects
+    outlook: Outlook
+    typed: Mapping[str, str]
+    invested_usd6: int = STAKE_USD6
+    error: str | None = None
+
+
+async def outlook_section(
+    request: Request, reading: BlockReader, cluster_id: int
+) -> OutlookSection | None:
+    """None while the cluster's payments are being read. A page always has the three cases."""
+    found = await site_of(request).get(OutlookReader).find(reading, reading.known(cluster_id))
+    if found is None:
+        return None
+    typed = {name: request.query_params.get(name, "")[:40] for name in ("invest", *_FIELDS)}
+    try:
+        outlook = found.outlook.assuming(**{name: typed[name] for name in _FIELDS})
+        invested = parse_dollars(typed["invest"].strip() or "0", "invest") or STAKE_USD6
+    except InvalidInput as error:
+        return OutlookSection(found, found.outlook, typed, error=error.message)
+    changes = tuple(dict.fromkeys((*RENT_CHANGES_BPS, *outlook.changes_bps)))
+    outlook = replace(outlook, changes_bps=changes)
+    return OutlookSection(found, outlook, typed, min(invested, _MAX_INVESTED_USD6))
+
+
+async def _read(request: Request, cluster_id: int) -> Prospects:
+    site = site_of(request)
+    return await site.get(OutlookReader).read(await site.get(ChainReader).latest(), cluster_id)
+
+
+@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "What a cluster's shares return", 404)
+async def get_outlook(
+    request: Request,
+    cluster_id: ClusterIdPath,
+    price: Annotated[str, Query(description="Dollars a share.")] = "",
+    rent: Annotated[str, Query(description="Dollars a busy GPU-hour.")] = "",
+    utilisation: Annotated[str, Query(description="Per cent.")] = "",
+    resale: Annotated[str, Query(description="Dollars a GPU, after the last month.")] = "",
+    change: Annotated[str, Query(alias="rentChange", description="Per cent a year.")] = "",
+) -> Response:
+    """Three cases: rents stay flat, or fall by 10 % or 20 % a year. `rentChange` gives one case."""
+    found = await _read(request, cluster_id)
+    outlook = found.outlook.assuming(
+        price=price, rent=rent, utilisation=utilisation, resale=resale, rent_change=change
+    )
+    return answer(request, outlook_answer(outlook, found))
+
+
+@routes.api("/v1/clusters/{id}/payers", PayersAnswer, "Who pays a cluster", 404)
+async def get_payers(request: Request, cluster_id: ClusterIdPath) -> Response:
+    """The income of the last 30 days by its source, set against the GPUs' work, and the offices."""
+    return answer(request, payers_answer(await _read(request, cluster_id)))

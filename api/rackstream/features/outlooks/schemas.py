@@ -1,0 +1,103 @@
+"""The JSON of outlooks and payers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from rackstream.domain.revenue.outlook import Case
+from rackstream.features.clusters.outlook import Basis, Outlook
+from rackstream.formatting import UNIT
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, answer_block
+
+if TYPE_CHECKING:
+    from rackstream.features.outlooks.reader import Prospects
+
+
+class OutlookMonth(Model):
+    """A month of the whole cluster. The last one includes the resale, and releases the reserve."""
+
+    income_usd6: BigInteger
+    operator_usd6: BigInteger
+    lenders_usd6: BigInteger
+    reserve_usd6: str = Field(pattern="^-?[0-9]+$")
+    holders_usd6: BigInteger
+
+
+class OutlookCase(Model):
+    """The result if rents change by `rentChangeBps` a year. Months count from 1; null is never."""
+
+    rent_change_bps: int
+    return_bps: int = Field(description="The internal rate of return a year.")
+    return_without_outside_bps: int = Field(description="Without the income from outside.")
+    back_per_share_usd6: BigInteger
+    back_per_dollar_usd6: BigInteger
+    payback_month: int | None
+    lowest_dscr_bps: int | None = Field(description="Null without loans.")
+    default_month: int | None
+    break_even_rent_usd6: BigInteger | None = Field(description="Today's, for a return of zero.")
+    months: list[OutlookMonth]
+
+
+class OutlookAnswer(Model):
+    """A calculation, not advice or a promise. If `cases` is empty, `missing` says why."""
+
+    block: AnswerBlock | None = Field(description="Null for a cluster's file.")
+    basis: Basis = Field(description="The source of rent and utilisation.")
+    price_usd6: BigInteger = Field(description="Of a share.")
+    rent_usd6: BigInteger = Field(description="Of a busy GPU-hour today.")
+    outside_usd6: BigInteger = Field(description="The part of it that the operator reported.")
+    index_usd6: BigInteger | None = Field(description="The lease price index of the GPU model.")
+    utilisation_bps: int
+    resale_usd6: BigInteger = Field(description="Of one GPU, after the last month.")
+    notes: list[str]
+    warning: str | None = Field(description="Set if there is too little to go on.")
+    missing: str | None
+    cases: list[OutlookCase]
+
+
+class PayersAnswer(Model):
+    """The income of the last `hours`, 720 at most. Its three kinds include related parties."""
+
+    block: AnswerBlock
+    hours: int
+    inference_usd6: BigInteger = Field(description="Before fees and royalties.")
+    leases_usd6: BigInteger
+    outside_usd6: BigInteger = Field(description="Reported by the operator.")
+    payers: int
+    largest_bps: int = Field(description="The largest payer's part of what the payers paid.")
+    related_usd6: BigInteger
+    unknown_usd6: BigInteger
+    contracted_usd6: BigInteger = Field(description="Rent of unrelated lessees for later hours.")
+    contracted_until: int | None
+    busy_gpu_seconds: int
+    unpaid_gpu_seconds: int | None = Field(description="Null if billed time is not reported.")
+    per_busy_hour_usd6: BigInteger | None = Field(description="Without related parties and fees.")
+    covered_usd6: BigInteger = Field(description="Income from outside that is for these hours.")
+    covered_gpu_seconds: int = Field(description="The busy time in its periods.")
+    offices: dict[str, list[Account]]
+
+
+def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookAnswer:
+    def answer_of(case: Case) -> OutlookCase:
+        return OutlookCase.from_record(
+            case.assumed,
+            case,
+            return_without_outside_bps=outlook.without_outside(case).return_bps,
+            back_per_share_usd6=case.back_usd6(case.assumed.price_usd6),
+            back_per_dollar_usd6=case.back_usd6(UNIT),
+            months=[OutlookMonth.from_record(month) for month in case.months],
+        )
+
+    return OutlookAnswer.from_record(
+        outlook.assumed,
+        outlook,
+        block=answer_block(found.block) if found else None,
+        index_usd6=found.index_usd6 if found else None,
+        cases=[answer_of(case) for case in outlook.cases],
+    )
+
+
+def payers_answer(found: Prospects) -> PayersAnswer:
+    return PayersAnswer.from_record(found.income, found, block=answer_block(found.block))

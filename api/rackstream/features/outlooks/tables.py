@@ -1,0 +1,37 @@
+"""Outlooks and payers in the terminal."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from rich.console import RenderableType
+from rich.table import Table
+
+from rackstream.features.clusters.outlook import NO_ADVICE, STAKE_USD6, Outlook, name_of
+from rackstream.features.outlooks.messages import case_rows, payer_rows, period_of
+from rackstream.formatting import dollars
+from rackstream.kit.cli.tables import numbers, table_of
+
+if TYPE_CHECKING:
+    from rackstream.features.outlooks.reader import Prospects
+
+
+def outlook_parts(outlook: Outlook) -> list[RenderableType]:
+    if outlook.missing:
+        return [outlook.missing]
+    table = table_of(f"If I invest {dollars(STAKE_USD6, decimals=0)}", "")
+    numbers(table, *map(name_of, outlook.cases))
+    for name, values in case_rows(outlook, STAKE_USD6).items():
+        table.add_row(name, *values)
+    warning = [f"Warning: {outlook.warning}"] if outlook.warning else []
+    return [table, *warning, f"{outlook.premise}.", *outlook.notes, NO_ADVICE]
+
+
+def payers_table(found: Prospects) -> Table:
+    table = table_of(f"Who paid in {period_of(found)}", "figure", "value", "")
+    for row in payer_rows(found):
+        table.add_row(*row)
+    table.add_section()
+    for office, accounts in found.offices.items():
+        table.add_row(office.capitalize(), "", "\n".join(accounts) or "nobody")
+    return table

@@ -1,0 +1,68 @@
+"""Who paid in 30 days, for one GPU that is always busy."""
+
+from rackstream.domain.revenue.income_sources import income_sources
+from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source
+from rackstream.domain.telemetry.figures import ClusterFigures
+
+NOW, DAY, USD = 24_000, 24, 10**6
+
+
+def sources(*payments, billable=0, first=0, relations=()):
+    hour = ClusterFigures(1, 500, 3_600, 3_600, 3_600, billable)
+    measured = dict.fromkeys(range(first, NOW), hour)
+    return income_sources(first, NOW, measured, payments, relations, {"operator"})
+
+
+def line(usd, first_day, days, paid_on=0):
+    start = NOW + first_day * DAY
+    period = range(start, start + days * DAY)
+    return Payment(NOW + paid_on * DAY, "any", usd * USD, Source.OUTSIDE, 0, True, period)
+
+
+def test_income_sources__related_and_unknown_payers__only_the_related_are_left_out():
+    found = sources(
+        Payment(NOW - 720, "earlier", 999),
+        Payment(NOW - 5, "friend", 10),
+        Payment(NOW - 1, "friend", 20),
+        Payment(NOW, "operator", 40),
+        Payment(NOW, "customer", 100, Source.INFERENCE, fees_usd6=4),
+        Payment(NOW, None, 7, Source.INFERENCE),
+        billable=2_700,
+        relations=[Relation("friend", NOW - 2, None)],
+    )
+    assert (found.inference_usd6, found.leases_usd6, found.outside_usd6) == (107, 70, 0)
+    assert (found.payers, found.largest_bps) == (3, 10_000 * 100 // 170)
+    assert (found.related_usd6, found.unknown_usd6, found.customers_usd6) == (60, 7, 113)
+    assert found.unpaid_gpu_seconds == 720 * 900
+
+
+def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
+    found = sources(line(3_650, -100, 365, paid_on=-100))
+    assert (found.outside_usd6, found.unpaid_gpu_seconds) == (0, 0)
+    assert found.outside_rate_usd6 == found.covered_usd6 == 300 * USD
+
+
+def test_income_sources__a_year_paid_today__cannot_inflate_rate_or_yield():
+    found = sources(line(3_650, -30, 365))
+    assert (found.outside_usd6, found.payers) == (3_650 * USD, 0)
+    assert (found.outside_rate_usd6, found.excluded_usd6) == (300 * USD, 3_350 * USD)
+
+
+def test_income_sources__the_next_statement_is_not_in__keeps_the_rate_and_shows_the_gap():
+    found = sources(line(720, -50, 30, paid_on=-19))
+    assert found.outside_rate_usd6 == 720 * USD
+    assert (found.covered_usd6, found.outside_per_busy_hour_usd6) == (240 * USD, USD)
+    assert found.unpaid_gpu_seconds == 20 * DAY * 3_600
+    assert sources(line(720, -66, 30, paid_on=-35)).outside_rate_usd6 == 0
+
+
+def test_income_sources__an_operator_pays_its_young_cluster__is_a_month_from_outside():
+    found = sources(Payment(NOW, "operator", 720 * USD, is_direct=True), first=NOW - 3)
+    assert (found.outside_usd6, found.leases_usd6, found.customers_usd6) == (720 * USD, 0, 0)
+    assert (found.hours, found.outside_rate_usd6) == (3, 3 * USD)
+
+
+def test_income_sources__billed_time_says_nothing__unpaid_is_unknown_or_all():
+    assert sources(Payment(NOW, "customer", 5)).unpaid_gpu_seconds is None
+    assert sources(billable=3_600).unpaid_gpu_seconds == 720 * 3_600
+    assert sources(billable=3_600, first=NOW - 719).unpaid_gpu_seconds == 0

@@ -1,0 +1,16 @@
+"""Leases in a cluster's outlook and payers."""
+
+from rackstream.features.leases import plans
+from tests.support.scenario import USD
+
+
+def test_view__leases_ahead__are_under_contract_unless_they_are_the_operators(
+    record, books, terminal, posted, lease, issuer
+):
+    books.scenario.give_usd(issuer, 1_000 * USD)
+    record.send(issuer, plans.plan_rental, posted.short_id, 1, 200)
+
+    payers = terminal.json("cluster view 1")["payers"]
+
+    assert payers["contractedUsd6"] == str(2 * 100 * 2_200_000)
+    assert payers["contractedUntil"] == lease.until_epoch * 3_600

@@ -1,0 +1,30 @@
+"""An outlook starts from a cluster's real loans."""
+
+import pytest
+from ape import chain
+
+from tests.support.borrowing import PRINCIPAL
+from tests.support.raising import DAY
+from tests.support.scenario import USD
+
+
+def to_lenders(terminal):
+    outlook = terminal.json("cluster outlook 1 --rent 50 --utilisation 100 --rent-change 0")
+    months = outlook["cases"][0]["months"]
+    return outlook["block"]["time"], [int(month["lendersUsd6"]) for month in months]
+
+
+def test_outlook__a_running_loan__first_pays_what_the_contract_has_due(lent, terminal):
+    chain.mine(timestamp=chain.pending_timestamp + 45 * DAY)
+
+    now, paid = to_lenders(terminal)
+
+    due = lent.facility.serviceDueUsd6(now + 730 * 3_600)
+    # The model rounds the interest so far and the month's interest up, each by itself.
+    assert paid[0] == pytest.approx(due, abs=1)
+    assert PRINCIPAL < sum(paid[:12]) == sum(paid)
+
+
+def test_outlook__a_loan_that_is_still_to_be_drawn__is_repaid_too(opened, terminal):
+    _, paid = to_lenders(terminal)
+    assert PRINCIPAL < sum(paid) < PRINCIPAL + 10_000 * USD

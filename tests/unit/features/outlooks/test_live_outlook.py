@@ -1,0 +1,104 @@
+"""A live cluster's outlook and payers, in the terminal, the REST API and on the pages."""
+
+import asyncio
+
+import pytest
+from ape import chain
+
+from rackstream.features.income.reader import newest_block
+from rackstream.features.income.sources import PayerReader
+from rackstream.features.trades.reader import TradeCache
+from rackstream.features.trades.yields import read_prices
+from rackstream.formatting import utc, yearly
+from tests.support.oracle import Figures
+from tests.support.pages import text_of, visiting
+from tests.support.revenue import CONTRACTED
+from tests.support.scenario import EPOCH_SECONDS, USD
+
+
+@pytest.fixture(scope="module")
+def earning(books, record, terminal, issuer, operator, holder, tmp_path_factory):
+    """Two half-busy hours: $4 from a customer, $6 from a friend, and $1 an hour from outside."""
+    system = record.system()
+    system.related.declare(1, holder, books.first_epoch, bytes(32), sender=issuer)
+    for hour in range(2):
+        chain.pending_timestamp = books.start + (hour + 1) * EPOCH_SECONDS
+        figures = Figures(1, 400, 3_600, 3_600, 1_800, 900)
+        books.group.post(books.group.report(books.first_epoch + hour, figures, salt=hour))
+    for account in (holder, operator):
+        books.scenario.give_usd(account, 100 * USD)
+    terminal.ok("income pay 1 --dollars 4 --kind lease", books.customer)
+    terminal.ok("income pay 1 --dollars 6 --kind lease", holder)
+    path = tmp_path_factory.mktemp("statement") / "invoices.csv"
+    path.write_text(f"date,amount,reference\n{utc(books.start + 86_400)[:10]},48,A\n")
+    return f"income import 1 {path} --days 2"
+
+
+def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
+    earning, terminal, operator
+):
+    before = terminal.json("cluster outlook 1")
+    terminal.ok(earning, operator)
+    after = terminal.json("cluster outlook 1")
+
+    assert (before["basis"], before["utilisationBps"]) == ("measured", 5_000)
+    assert "$6.00 from related parties is left out." in before["notes"]
+    assert "Only 2 hours" in before["warning"]
+    assert (before["rentUsd6"], after["rentUsd6"]) == (str(4 * USD), str(6 * USD))
+    # 400 Wh × 1.5 × $0.10 a kWh, and the contracted rate.
+    first, second = (int(month["operatorUsd6"]) for month in after["cases"][0]["months"][1:3])
+    assert first == second == 730 * (60_000 + CONTRACTED)
+    for case in after["cases"]:
+        assert case["returnWithoutOutsideBps"] < case["returnBps"]
+
+
+async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
+    earning, record, terminal, operator
+):
+    async with visiting(record.deployment) as site:
+        before = (await site.get("/v1/clusters/1/payers")).json()
+        notices = (await site.get("/v1/clusters/1/notices")).text
+        await asyncio.to_thread(terminal.ok, earning, operator)
+        payers = (await site.get("/v1/clusters/1/payers")).json()
+        outlook = (await site.get("/v1/clusters/1/outlook")).json()
+        page = text_of((await site.get("/cluster/1")).text)
+
+    assert (await asyncio.to_thread(terminal.json, "cluster view 1"))["payers"] == payers
+    assert await asyncio.to_thread(terminal.json, "cluster outlook 1") == outlook
+    assert (before["unpaidGpuSeconds"], payers["unpaidGpuSeconds"]) == (1_800, 0)
+    assert "50.00 % of the busy GPU-hours" in notices
+    assert "of the busy GPU-hours" not in page
+    assert (payers["payers"], payers["offices"]["operator"]) == (2, [operator.address])
+    assert "Related parties $6.00" in page
+    assert "$48.00 reported by the operator: $2.00 is for 1.0 busy GPU-hours" in page
+    assert " ".join(yearly(case["returnBps"] + 5) for case in outlook["cases"]) in page
+    assert page.count("not advice") == 1
+
+
+async def test_yield__related_and_prepaid_income__is_left_out(
+    earning, record, books, terminal, operator
+):
+    await asyncio.to_thread(terminal.ok, earning, operator)
+    books.distribute()
+
+    async def read(platform):
+        at = await newest_block(platform)
+        readers = TradeCache(platform), PayerReader(platform)
+        return await read_prices(*readers, None, at, [await at.cluster(1)])
+
+    (priced,) = await asyncio.to_thread(record.read, read)
+
+    assert priced.yield_at(USD).income_usd6 == max(books.state.holdersAssigned - 52 * USD, 0)
+    assert priced.income.excluded_usd6 == (6 + 46) * USD
+
+
+async def test_page__a_visitors_figures__change_the_cases_or_are_refused(earning, record):
+    async with visiting(record.deployment) as site:
+        own = text_of((await site.get("/cluster/1?invest=2,500&rent=0&rent_change=-35")).text)
+        wrong = text_of((await site.get("/cluster/1?utilisation=400")).text)
+        refused = await site.get("/v1/clusters/1/outlook?utilisation=400")
+
+    assert "If I invest $2,500" in own
+    assert "Rents fall 35% a year Money back $0.00 $0.00 $0.00 $0.00" in own
+    assert "utilisation is 400%, must be" in wrong
+    assert refused.status_code == 422

@@ -1,0 +1,132 @@
+"""The outlook of a cluster's file, against the same sums in floats."""
+
+import json
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from rackstream.cli.root import rackstream
+from rackstream.domain.revenue.outlook import Assumptions, Case, Debt
+from rackstream.features.clusters import cluster_file
+from rackstream.features.clusters.outlook import Forecast, planned_debt
+from tests.support.offered import SPONSORS_FILE
+
+USD = 10**6
+FLAT = Assumptions(100 * USD, 2 * USD, 7_000)
+
+
+def run(*words):
+    return CliRunner(mix_stderr=False).invoke(rackstream, ["cluster", *map(str, words)])
+
+
+@pytest.fixture
+def path(tmp_path):
+    path = tmp_path / "cluster.toml"
+    path.write_text(run("template", "--gpu", "H100").stdout)
+    return path
+
+
+@pytest.fixture
+def deal(path):
+    return cluster_file.read(path, needs_gpus=False).outlook().deal
+
+
+def cases(path, *options):
+    return json.loads(run("outlook", "--file", path, "--json", *options).stdout)["cases"]
+
+
+def test_outlook__the_h100_template__has_the_three_cases_of_a_spreadsheet(path):
+    found = cases(path)
+
+    assert [case["rentChangeBps"] for case in found] == [0, -1_000, -2_000]
+    assert [case["paybackMonth"] for case in found] == [48, 60, None]
+    assert [round(case["returnBps"] / 100, 1) for case in found] == [14.2, 1.3, -12.4]
+    back = [round(int(case["backPerShareUsd6"]) / USD, 2) for case in found]
+    assert back == [141.76, 103.35, 73.12]
+
+
+def test_outlook__own_figures__give_one_case_whose_cash_is_worth_the_price(path):
+    options = "--price 80 --rent $2.50 --utilisation 60 --rent-change -15% --resale 4000"
+    (case,) = cases(path, *options.split())
+
+    cost = 0.2 + (0.09 + 0.61 * 0.6) * 1.3 * 0.1
+    earned = sum(8 * 730 * (2.5 * 0.6 * 0.85 ** (month / 12) - cost) for month in range(60))
+    cash = [int(month["holdersUsd6"]) / USD for month in case["months"]]
+    assert sum(cash) == pytest.approx(earned + 8 * 4_000, abs=0.05)
+    growth = (1 + case["returnBps"] / 10_000) ** (1 / 12)
+    worth = sum(usd / growth**month for month, usd in enumerate(cash, 1))
+    assert worth == pytest.approx(2_800 * 80, rel=0.0005)
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ("--utilisation 0.7", "such as 70%"),
+        ("--utilisation 120", "must be 0.01% to 100%"),
+        ("--rent-change -150", "must be 0% to 100%"),
+        ("--price 0", "price is $0.00"),
+        ("1", "either a cluster or --file"),
+    ],
+)
+def test_outlook__a_figure_that_makes_no_sense__is_refused(path, options, words):
+    result = run("outlook", "--file", path, *options.split())
+    assert result.exit_code
+    assert words in result.stderr
+
+
+def test_break_even__a_cent_less__never_pays_back(deal):
+    assumed = replace(FLAT, rent_change_bps=-1_000)
+    rent = Case(deal, assumed).break_even_rent_usd6
+
+    assert Case(deal, replace(assumed, rent_usd6=rent)).payback_month == 60
+    assert Case(deal, replace(assumed, rent_usd6=rent - 10_000)).payback_month is None
+    assert Case(deal, replace(assumed, price_usd6=10**15)).break_even_rent_usd6 is None
+
+
+def test_months__no_rent__the_reserve_pays_the_operator_first(deal):
+    case = Case(replace(deal, reserve_usd6=5_000 * USD), replace(FLAT, rent_usd6=0))
+    assert (case.return_bps, case.back_usd6(USD)) == (-10_000, 0)
+    assert case.months[-1].operator_usd6 == 5_000 * USD
+
+
+def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_dollar(deal):
+    deal = replace(deal, debts=(planned_debt(180_000 * USD, 1_200),), shortfall_usd6=77)
+    flat, falling = (Case(deal, replace(FLAT, rent_change_bps=bps)) for bps in (0, -2_000))
+
+    # $6,615 a month for $6,048: 36 payments of 30 days, in months of 730 hours.
+    assert flat.lowest_dscr_bps == pytest.approx(10_900, abs=100)
+    assert flat.default_month is None
+    assert 12 < falling.default_month < 30
+    for case in (flat, falling):
+        income, *parts = (sum(month[field] for month in case.months) for field in range(5))
+        assert income == sum(parts)
+
+
+def test_months__a_running_loan__is_repaid_by_its_table_or_at_once_in_a_sweep(deal):
+    service = planned_debt(36_000 * USD, 0).service
+    later = replace(deal, now=18 * 30 * 86_400)
+    debt = Debt(service, 18_000 * USD)
+
+    def paid(debt):
+        return [month.lenders_usd6 for month in Case(replace(later, debts=(debt,)), FLAT).months]
+
+    assert sum(paid(debt)[:18]) == sum(paid(debt)) == 18_000 * USD
+    assert sum(paid(debt._replace(is_swept=True))[:3]) == 18_000 * USD
+
+
+def test_outlook__an_offering__borrows_all_that_its_terms_allow(tmp_path):
+    (tmp_path / "prospectus.pdf").write_text("terms")
+    (tmp_path / "c.toml").write_text(SPONSORS_FILE)
+
+    deal = cluster_file.read(tmp_path / "c.toml").outlook().deal
+
+    assert deal.shares == 1_500 * USD
+    assert [debt.owed_usd6 for debt in deal.debts] == [100_000 * USD, 50_000 * USD]
+
+
+def test_find__a_forecast_in_other_data__is_read_only_if_it_is_the_only_one():
+    forecast = Forecast(1_000 * USD, 6_525, is_stated=True)
+    assert Forecast.find(b"\0\1" + forecast.document + bytes(9)) == forecast
+    assert Forecast.find(2 * forecast.document) is None
+    assert Forecast(USD).document == b""
