@@ -106,12 +106,16 @@ def open_market(
 def deployment_of(system: System) -> Deployment:
     """The contracts that `rackstream web` reads."""
     contracts = {
+        "Authority": system.authority,
         "CapitalProceeds": system.capital,
         "ClusterRegistry": system.registry,
         "HolderDesk": system.desk,
         "IdentityRegistry": system.identity,
+        "InferencePayments": system.payments,
         "MetricsOracle": system.oracle,
+        "RelatedParties": system.related,
         "Waterfall": system.waterfall,
+        "X402Settler": system.settler,
     }
     # A node proves with the oracle's first event that it has the deployment's history.
     events = {"address": system.oracle.address, "fromBlock": "0x0"}
