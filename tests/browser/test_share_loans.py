@@ -13,6 +13,7 @@ from tests.support.marketplace import Marketplace, open_marketplace
 from tests.support.scenario import SHARE, USD, Scenario
 from tests.support.share_loans import (
     OFFER,
+    admit_wallet,
     lend_to_ada,
     loans_of,
     of_ada,
@@ -51,8 +52,8 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
     wallet.accounts = [ada.address]
     await page.get_by_label("11.00%").check()
     await _submit(page, "borrow", "Ask your KYC provider", dollars="7500")
-    await page.get_by_role("button", name="Admit my loan wallet").click()
-    await expect(page.locator("#borrow .note")).to_contain_text("$7,500.00 were paid out")
+    await asyncio.to_thread(admit_wallet, place)
+    await _submit(page, "borrow", "$7,500.00 were paid out")
 
     await follow(page.locator("#loans th a").first)
     wallet.accounts = [mira.address]

@@ -225,6 +225,18 @@ async def test_portfolio__all_shares_in_a_called_loan__shows_them_and_warns(serv
         assert "Your loan" not in (await server.get(path)).text
 
 
+async def test_borrow__loan_wallet_admitted_on_a_local_chain__is_planned(server, place):
+    ada, own = place.ada.address, "http://127.0.0.1:8500"
+    offer = loans_of(place).idOf(_offer(place)).hex()
+    path = f"/portfolio/{ada}/share-loan/borrow?clusters=1&dollars=900&offer={offer}"
+    assert (await server.get(path)).json()["type"].endswith("loan-wallet-not-admitted")
+
+    body = {"address": ada, "cluster": 1}
+    await server.post(f"{own}/test-account/loan-wallet", json=body, headers={"origin": own})
+
+    assert (await server.get(path)).json()["isApproval"]
+
+
 async def test_portfolio__without_loans__costs_no_more_calls_for_a_visitor(place, monkeypatch):
     methods: list[str] = []
     read = BatchingClient._read
@@ -274,13 +286,7 @@ async def test_wallet_routes__bad_input__refuse_in_a_sentence(server, place):
         (ben, "post-offer", OFFER | {"clusters": "2"}, 404, "Cluster 2 is not known"),
         (ben, "post-offer", {}, 409, "The amount is"),
         (ben, "borrow", {"dollars": "5"}, 409, "Choose an offer"),
-        (
-            place.cy,
-            "borrow",
-            {"offer": offer_id, "dollars": "900"},
-            409,
-            "is not admitted as yours",
-        ),
+        (place.cy, "borrow", {"offer": offer_id, "dollars": "900"}, 409, "share-loan admit 1 "),
         (ben, "cancel-offer", {"offer": offer_id}, 409, "Only its maker"),
         (ada, "repay", {"dollars": "1,5"}, 409, "the comma is ambiguous"),
         (mira, "repay", {}, 409, "You are the lender"),

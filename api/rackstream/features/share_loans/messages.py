@@ -152,7 +152,7 @@ class LoanWalletNotAdmitted(ShareLoanRefused):
     code = "loan-wallet-not-admitted"
 
 
-def not_attested(wallet: str, cluster_id: int | None = None, borrower: str = "ADDRESS") -> str:
+def not_attested(wallet: object, cluster_id: int | None = None, borrower: str = "ADDRESS") -> str:
     return (
         f"Your loan wallet {wallet}, which will hold the pledged shares, is not admitted as yours."
         f" Ask your KYC provider to run `rackstream share-loan admit {cluster_id or 'CLUSTER'}"

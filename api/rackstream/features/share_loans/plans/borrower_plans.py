@@ -20,6 +20,7 @@ from rackstream.formatting import UNIT, dollars, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT64_MAX, Address
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365
+_NOT_ADMITTED: Final = "ShareLoans_WalletNotAttested"
 _TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalance")
 
 
@@ -67,7 +68,9 @@ async def _plan_borrowing(
         )
     # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
-    await context.simulate("borrow", *probe, until=_TOO_MANY_SHARES)
+    end = await context.simulate("borrow", *probe, until=(*_TOO_MANY_SHARES, _NOT_ADMITTED))
+    if end and end.name == _NOT_ADMITTED:
+        raise words.LoanWalletNotAdmitted(words.not_attested(end.arguments["wallet"], *loan))
     debt = await context.contract.debt_usd6(loan, block=NEXT_BLOCK)
     if amount_usd6 < debt:
         raise ShareLoanRefused(

@@ -136,8 +136,9 @@ class ShareLoanContext:
 
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()
-    ) -> None:
-        """Passes if the call does, or if it gets as far as one of the errors `until`."""
+    ) -> ContractReverted | None:
+        """Passes if the call does, or if it gets as far as one of the errors `until`, and returns
+        that error."""
         contract = self.contract
         data = contract.encode(function, *arguments)
         try:
@@ -147,3 +148,5 @@ class ShareLoanContext:
         except ContractReverted as refusal:
             if refusal.name not in until:
                 raise ShareLoanRefused(explain(refusal).sentence, value=self.account) from None
+            return refusal
+        return None
