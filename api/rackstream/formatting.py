@@ -41,7 +41,7 @@ SECONDS_A_DAY = 86_400
 def dollars(usd6: int, *, decimals: int = 2) -> str:
     """An amount in dollars, rounded towards zero to the given decimals."""
     step = 10 ** (6 - decimals)
-    sign = "-" if usd6 < 0 else ""
+    sign = "-" if usd6 <= -step else ""
     whole, part = divmod(abs(usd6) // step, 10**decimals)
     return f"{sign}${whole:,}.{part:0{decimals}d}" if decimals else f"{sign}${whole:,}"
 

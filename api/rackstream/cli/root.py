@@ -13,7 +13,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from rackstream.cli.spellings import OLD_SPELLINGS
-from rackstream.kit.cli.nouns import SETTINGS, Group
+from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, Group
 
 if TYPE_CHECKING:
     from rackstream.chain.platform import Platform
@@ -199,7 +199,7 @@ def rackstream(ctx: click.Context) -> None:
     from rackstream.proxies import exempt_loopback
 
     exempt_loopback()
-    ctx.obj = _read_notices
+    ctx.meta[READ_NOTICES] = _read_notices
 
 
 async def _read_notices(platform: Platform, cluster_ids: Sequence[int]) -> list[str]:

@@ -19,7 +19,7 @@ from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.trades.messages import share_count
 from rackstream.features.votes.messages import short_id
 from rackstream.features.votes.reader import WaitingVote
-from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, price, utc
+from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, utc
 from rackstream.kit.caches import ENTRIES_KEPT, KeyedCache
 from rackstream.types import Address, ClusterId
 
@@ -184,14 +184,12 @@ def _of_money(account: AccountReading) -> Iterator[Notice]:
     for due in account.dues:
         waiting[due.cluster_id][due.kind] += due.usd6
     for row in account.page.rows:
-        if row.ready.usd6 >= CENT and not row.ready.a_second:
+        if row.ready.usd6 and not row.ready.a_second:
             waiting[row.cluster.reading.id]["income"] += row.ready.usd6
     command = f"rackstream income claim --owner {account.owner}"
     action = Action("Claim", f"/portfolio/{account.owner}#ready", command)
     for cluster_id, amounts in waiting.items():
-        usd6 = amounts.total()
-        text = (
-            f"{dollars(usd6) if usd6 >= CENT else price(usd6)} waits for you: {', '.join(amounts)}."
-        )
-        key = "-".join(name.split()[-1] for name in amounts)
-        yield Notice(Kind.MONEY_WAITING, Weight.INFO, cluster_id, text, action, key=key)
+        if (usd6 := amounts.total()) >= CENT:
+            text = f"{dollars(usd6)} waits for you: {', '.join(amounts)}."
+            key = "-".join(name.split()[-1] for name in amounts)
+            yield Notice(Kind.MONEY_WAITING, Weight.INFO, cluster_id, text, action, key=key)

@@ -8,9 +8,9 @@ from rich.table import Table
 
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
-from rackstream.formatting import SECONDS_A_DAY, counted, percent, price, shares, utc
+from rackstream.formatting import SECONDS_A_DAY, duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.types import BPS
+from rackstream.types import BPS, EPOCH_SECONDS
 
 
 def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
@@ -53,7 +53,8 @@ def price_cells(priced: PricedCluster) -> tuple[str, str]:
     usd6, found = priced.price_usd6, priced.share_yield
     if found is None:
         return price(usd6) if usd6 else "–", "–"
-    notes = [f"{counted(found.seconds // SECONDS_A_DAY, 'day')} measured"]
+    unit = SECONDS_A_DAY if found.seconds >= SECONDS_A_DAY else EPOCH_SECONDS
+    notes = [f"{duration(found.seconds // unit * unit)} measured"]
     if (after := found.after_write_off_bps) is not None:
         notes.insert(0, f"{'-' if after < 0 else ''}{percent(abs(after), BPS)} after write-off")
     return price(found.price_usd6), "\n".join(

@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 
 Action = Callable[..., Awaitable[None]]
 
+READ_NOTICES: Final = "rackstream.read_notices"
+"""The key in a context's `meta` for the connection's `read_notices`. Its `obj` belongs to ape."""
+
 SETTINGS: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 
@@ -75,8 +78,7 @@ class Group(click.Group):
 
 
 class Verb(click.Command):
-    """A command on a chain. `own` are its parameters without the shared ones. The object of its
-    context is the connection's `read_notices`."""
+    """A command on a chain. `own` are its parameters without the shared ones."""
 
     def __init__(self, name: str, action: Action, needs: Needs) -> None:
         self.action, self.needs = action, needs
@@ -106,7 +108,7 @@ class Verb(click.Command):
             connection = choose_connection(
                 **{name: given.pop(name, None) for name in (*_CONNECTION, "account")}
             )
-            connection = replace(connection, read_notices=ctx.obj)
+            connection = replace(connection, read_notices=ctx.meta.get(READ_NOTICES))
             report.complete = connection.complete_hints
             start(connection, Mode(**given), self.needs, lambda run: self.action(run, **own))
 
