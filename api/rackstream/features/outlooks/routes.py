@@ -81,7 +81,7 @@ async def _read(request: Request, cluster_id: int) -> Prospects:
     return await site.get(OutlookReader).read(await site.get(ChainReader).latest(), cluster_id)
 
 
-@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "What a cluster's shares return", 404)
+@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "What a cluster's shares return", 400, 404)
 async def get_outlook(
     request: Request,
     cluster_id: ClusterIdPath,
