@@ -29,7 +29,9 @@ def reason_of(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, OSError) and cause.errno is not None and cause.strerror:
-            return f"{name}, {redacted(cause.strerror)}"
+            is_untrusted = "CERTIFICATE_VERIFY_FAILED" in cause.strerror
+            hint = ". For a private CA, set SSL_CERT_FILE" if is_untrusted else ""
+            return f"{name}, {redacted(cause.strerror)}{hint}"
         cause = cause.__cause__ or cause.__context__
     return name
 
@@ -425,8 +427,21 @@ class ChainUnavailable(Unavailable):
 class ChainRateLimited(Unavailable):
     code = "chain-rate-limited"
 
-    def __init__(self, host: str, reason: str) -> None:
+    def __init__(self, host: str, reason: str, retry_seconds: float = 1.0) -> None:
         super().__init__(f"the node at {host} accepts no more requests now: {reason}", value=host)
+        self.retry_seconds = retry_seconds
+
+
+class ChainStuck(Unavailable):
+    code = "chain-stuck"
+
+    def __init__(self, host: str, block: int, seconds: int, limit: int) -> None:
+        super().__init__(
+            f"the node at {host} is stuck: its newest block, {block}, is {seconds} seconds old by"
+            f" this machine's clock, and at most {limit} are allowed",
+            value=seconds,
+            limit=limit,
+        )
 
 
 class EventsUnavailable(Unavailable):

@@ -1,22 +1,25 @@
 """A small HTTP/1.1 client for frequent requests: to nodes and model servers.
 
-It has no redirects, proxies or compression, and never sends a request twice. Every failure is a
-ConnectionError whose text has no part of the URL.
+It uses the environment's proxy, has no redirects or compression, and never sends a request twice.
+Every failure is a ConnectionError whose text has no part of the URL.
 """
 
 from __future__ import annotations
 
 import asyncio
 import base64
+import errno
 import socket
 import ssl
 from collections.abc import Callable, Iterable
 from functools import cache, lru_cache
 from typing import Final, Self, TypeVar, cast
-from urllib.parse import quote, unquote_to_bytes, urlsplit
+from urllib.parse import SplitResult, quote, unquote_to_bytes, urlsplit
 
 import httptools
 from aiohappyeyeballs import start_connection
+
+from rackstream.proxies import proxy_for
 
 _MAX_HEAD_BYTES: Final = 256 * 1024
 
@@ -217,33 +220,43 @@ class _Connection(asyncio.Protocol):
 class Origin:
     """The server at `url`, which may contain a path, a user and a password."""
 
-    def __init__(self, url: str, connect_seconds: float) -> None:
-        """Raises NotConnected if the URL is invalid."""
+    def __init__(self, url: str, connect_seconds: float, *, is_direct: bool = False) -> None:
+        """Raises NotConnected if the URL is invalid. `is_direct` ignores the proxy."""
         try:
             parts = urlsplit(url)
             self._host = (parts.hostname or "").encode("idna").decode()
             self._is_tls = parts.scheme == "https"
             self._port = parts.port or (443 if self._is_tls else 80)
             authority = parts.netloc.rpartition("@")[2].encode("idna")
+            self._proxy = proxy = None if is_direct else proxy_for(parts)
+            self._next_hop = (
+                (proxy.hostname, proxy.port or 80) if proxy else (self._host, self._port)
+            )
         except ValueError:
             raise NotConnected from None
         self.prefix = _target(parts.path + (f"?{parts.query}" if parts.query else ""))
         self.headers = {b"host": authority, b"accept-encoding": b"identity"}
         """The headers that the URL asks for."""
-        if parts.username is not None:
-            secret = unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
-            self.headers[b"authorization"] = b"Basic " + base64.b64encode(secret)
+        self.headers |= _basic(b"authorization", parts)
+        if proxy is not None and not self._is_tls:
+            self.prefix = b"http://" + authority + self.prefix
+            self.headers |= _basic(b"proxy-authorization", proxy)
         self.connect_seconds = connect_seconds
 
     async def connect(self, create: Callable[[], _P]) -> _P:
         """Connect to the first of its addresses that answers. Raises NotConnected."""
         loop = asyncio.get_running_loop()
         try:
-            addresses = await loop.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
+            if self._proxy is not None and self._proxy.scheme != "http":
+                raise OSError(errno.EINVAL, "the proxy's URL must begin with http://")
+            addresses = await loop.getaddrinfo(*self._next_hop, type=socket.SOCK_STREAM)
             async with asyncio.timeout(self.connect_seconds):
+                sock = await start_connection(addresses, happy_eyeballs_delay=_STAGGER_SECONDS)
+                if self._proxy is not None and self._is_tls:
+                    await self._tunnel(sock, self._proxy)
                 transport, protocol = await loop.create_connection(
                     create,
-                    sock=await start_connection(addresses, happy_eyeballs_delay=_STAGGER_SECONDS),
+                    sock=sock,
                     ssl=_tls() if self._is_tls else None,
                     server_hostname=self._host.rstrip(".") if self._is_tls else None,
                 )
@@ -252,6 +265,22 @@ class Origin:
         if transport.is_closing():
             raise NotConnected from ConnectionAbortedError()
         return protocol
+
+    async def _tunnel(self, sock: socket.socket, proxy: SplitResult) -> None:
+        """Ask the proxy to connect to the server (RFC 9110, 9.3.6). Closes the socket if not."""
+        loop, answer = asyncio.get_running_loop(), b""
+        target = f"{f'[{self._host}]' if ':' in self._host else self._host}:{self._port}".encode()
+        headers = {b"host": target} | _basic(b"proxy-authorization", proxy)
+        lines = b"\r\n".join(map(b": ".join, headers.items()))
+        try:
+            await loop.sock_sendall(sock, b"CONNECT %b HTTP/1.1\r\n%b\r\n\r\n" % (target, lines))
+            while b"\r\n\r\n" not in answer and (part := await loop.sock_recv(sock, 4_096)):
+                answer += part
+            if (status := answer[9:12].decode("latin-1")) != "200":
+                raise OSError(errno.ECONNREFUSED, f"the proxy answered with status {status!r}")
+        except BaseException:
+            sock.close()
+            raise
 
 
 class ConnectionPool:
@@ -318,6 +347,12 @@ class ConnectionPool:
                 return connection
             connection.transport.abort()
         return None
+
+
+def _basic(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
+    """The header with a URL's user and password, if it has any."""
+    secret = unquote_to_bytes(f"{url.username}:{url.password or ''}")
+    return {} if url.username is None else {header: b"Basic " + base64.b64encode(secret)}
 
 
 @lru_cache(maxsize=256)

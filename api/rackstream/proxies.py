@@ -1,12 +1,33 @@
-"""The environment's proxies (`http_proxy`, `https_proxy`), which HTTP libraries use by default."""
+"""The environment's proxies and certificate authorities, which all connections use alike."""
 
 from __future__ import annotations
 
 import os
+import ssl
 from typing import Final
-from urllib.request import getproxies_environment
+from urllib.parse import SplitResult, urlsplit
+from urllib.request import getproxies, getproxies_environment, proxy_bypass
 
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
+
+
+def proxy_for(url: SplitResult) -> SplitResult | None:
+    """The proxy for a URL, by `https_proxy`, `http_proxy`, `all_proxy` and `no_proxy`."""
+    proxies = getproxies()
+    proxy = proxies.get(url.scheme) or proxies.get("all")
+    if not proxy or url.hostname in _LOOPBACK or proxy_bypass(url.netloc.rpartition("@")[2]):
+        return None
+    return urlsplit(proxy if "://" in proxy else f"http://{proxy}")
+
+
+def share_authorities() -> None:
+    """Let all libraries trust the same CAs: those in SSL_CERT_FILE, or else the system's. Each has
+    a variable and a default of its own."""
+    names = "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE"
+    system = None if os.environ.get("SSL_CERT_DIR") else ssl.get_default_verify_paths().cafile
+    if file := next(filter(None, map(os.environ.get, names[:2])), system):
+        for name in names:
+            os.environ[name] = os.environ.get(name) or file
 
 
 def exempt_loopback() -> None:

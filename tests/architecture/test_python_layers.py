@@ -39,7 +39,7 @@ MAY_IMPORT = {
     "version": set(),
     "concurrency": set(),
     "proxies": set(),
-    "http_client": set(),
+    "http_client": {"proxies"},
     "tls": set(),
     "config_files": {"errors"},
     "schemas": {"types", "errors", "domain/signing"},
@@ -78,7 +78,8 @@ MAY_IMPORT = {
     "keeper": {"features", "kit", "service", "store", "chain", *DOMAIN},
     "web": {"features", "kit", "index", "service", "audit", "statement", "chain", "keys", *DOMAIN},
     "hosting": {
-        "features", "kit", "agent", "settings", "chain", "store", "recordings", "keys", *DOMAIN,
+        "features", "kit", "agent", "settings", "service", "chain", "store", "recordings", "keys",
+        *DOMAIN,
     },
     "cli": {"features", "kit", "deployment", "audit", "statement", "chain", "tables", *DOMAIN},
     "dev": {

@@ -27,10 +27,13 @@ class Refusal:
     status: int
     code: int
     message: str
+    retry_after: str | None = None
 
     def response(self) -> web.Response:
         error = {"code": self.code, "message": self.message}
-        return web.json_response({"jsonrpc": "2.0", "id": 1, "error": error}, status=self.status)
+        headers = {} if self.retry_after is None else {"Retry-After": self.retry_after}
+        answer = {"jsonrpc": "2.0", "id": 1, "error": error}
+        return web.json_response(answer, status=self.status, headers=headers)
 
 
 @dataclass

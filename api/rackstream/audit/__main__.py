@@ -12,6 +12,7 @@ import os
 import sys
 from argparse import Namespace
 from concurrent.futures import BrokenExecutor, Executor, ProcessPoolExecutor
+from contextlib import suppress
 from importlib.util import find_spec
 from multiprocessing import get_context
 from pathlib import Path
@@ -30,7 +31,7 @@ from rackstream.chain.platform import Platform
 from rackstream.clock import SystemClock
 from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.domain.telemetry.rules import schedule_of
-from rackstream.errors import ConfigurationError, RackstreamError
+from rackstream.errors import ChainStuck, ConfigurationError, RackstreamError
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AuditSettings
@@ -162,6 +163,9 @@ async def _audit(
     client = ChainClient(*settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin)
     try:
         await client.connect()
+        # A chain that has stopped can still be audited.
+        with suppress(ChainStuck):
+            await client.catch_up()
         audit = SystemAudit(
             Platform(client, deployment),
             samples=samples,

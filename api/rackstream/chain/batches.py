@@ -16,7 +16,6 @@ from typing import Any, Final
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract
-from rackstream.chain.deployments import ContractRecord
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.errors import RackstreamError, UndecodableAnswer
@@ -55,8 +54,8 @@ class BatchingClient(ChainClient):
     Each caller gets its own result or ContractReverted. If the request fails, all get its error.
     """
 
-    def __init__(self, *urls: str, chain_id: int, origin: ContractRecord | None = None) -> None:
-        super().__init__(*urls, chain_id=chain_id, origin=origin)
+    def __init__(self, *urls: str, **options: Any) -> None:
+        super().__init__(*urls, **options)
         self._waiting: defaultdict[int | str, list[_Call]] = defaultdict(list)
         # Event loops keep only weak references to tasks.
         self._requests: set[asyncio.Task[None]] = set()

@@ -1,92 +1,59 @@
-"""An asynchronous chain client with failover between nodes.
+"""An asynchronous chain client. `providers` decides which node it asks, and when it waits.
 
-- If a node cannot be reached, does not respond in time, limits requests or returns an invalid
-  response, the client tries the next one in the list.
-- A valid response is final, even if it is an error of the node or a contract.
-- If no node can be reached, the caller gets an error within about a second and decides when to try
-  again. Only requests for past events wait for a rate limit to end.
 - A receipt is returned only once its block exists, and later reads see that block or a newer one.
   Base returns receipts before their block is sealed, and a load balancer's nodes lag.
 - Events are requested in ranges that the node accepts, from nodes that have them (`log_reader`).
-- `check` examines all nodes. It excludes nodes of another chain and nodes that are more than
-  `MAX_LAG` behind the best one, and includes recovered nodes again.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from rackstream.chain import providers
 from rackstream.chain.abi import encode
-from rackstream.chain.block_time import (
-    CONFIRMED,
-    MAX_LAG,
-    MIN_SAMPLE_BLOCKS,
-    SAMPLE_BLOCKS,
-    BlockTime,
-    Span,
-)
+from rackstream.chain.block_time import CONFIRMED, MAX_LAG
 from rackstream.chain.deployments import ContractRecord
-from rackstream.chain.log_reader import LogFilter, LogReader, decode_log
-from rackstream.chain.node import Node, Result, integer
-from rackstream.chain.refusals import is_behind
+from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
+from rackstream.chain.node import LOGS_METHOD, Node, Result, integer
+from rackstream.chain.providers import Providers, tag
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, Receipt
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import (
-    BlockMissing,
-    ChainBehind,
-    ChainRateLimited,
-    ChainTimeout,
-    ChainUnavailable,
-    EventsUnavailable,
-    NodeRefused,
-    RackstreamError,
-    Unavailable,
-    WrongChain,
-)
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.errors import BlockMissing, ChainUnavailable, NodeRefused, Unavailable
+from rackstream.types import Address
 
-ATTEMPTS = 3
 DEFAULT_TIMEOUT_SECONDS = 10.0
-
-_MEASURE_SECONDS: Final = 600.0
-"""The pause between two measurements of the block time, which a chain's upgrade can change."""
 
 PINNED_SECONDS: Final = 120.0
 """The time after a receipt in which each read names its block, at the cost of a second request. No
 usable node lags that long."""
 
-_LAG_PAUSES: Final = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
-"""Seconds between attempts to read a block that the nodes do not have yet."""
+_HEAD_SAMPLES: Final = 5
+"""Requests with which a command looks for the newest back end of a load balancer."""
 
-_RECEIPT_POLL_SECONDS: Final = 0.25
+_RECEIPT_POLL_SECONDS: Final = 0.5
 
 _LOCAL_MINING_SECONDS: Final = 0.002
 """The first pause before a receipt on the local chain, which usually mines at once."""
-
-_RATE_LIMIT_PAUSES: Final = (1.0, 2.0, 4.0, 8.0)
-"""Seconds between attempts to read past events, after all nodes refused because of rate limits."""
 
 _GAS_PRICE_ORACLE: Final = Address("0x420000000000000000000000000000000000000F")
 """The contract GasPriceOracle, which all chains of the OP stack have at this address."""
 
 _GET_L1_FEE: Final = keccak256(b"getL1Fee(bytes)")[:4]
 
-# Errors after which the next node is tried.
-_FAILURES = (ChainUnavailable, ChainTimeout, ChainRateLimited, WrongChain)
 
-
-class ChainClient:
+class ChainClient(Providers):
     """A client for one chain. It prefers the nodes at `urls` in the given order.
 
     `origin` is a contract that emitted an event when it was created. Old events are only read from
-    nodes that have this one. `on_switch` is called with the previous and the new node when the
-    client switches.
+    nodes that have this one. A service `is_following`: it reads only at a current head, and must
+    read the events of the last `lag_blocks` again, because a node that lags may omit them.
     """
 
     def __init__(
@@ -96,34 +63,33 @@ class ChainClient:
         timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS,
         origin: ContractRecord | None = None,
         on_switch: Callable[[Node, Node], None] | None = None,
+        is_following: bool = False,
     ) -> None:
-        self.chain_id = chain_id
-        # With several nodes, the next one is tried instead of repeating the request.
-        attempts = ATTEMPTS if len(urls) == 1 else 1
-        self.nodes = tuple(
-            Node(url, chain_id=chain_id, timeout_seconds=timeout_seconds, attempts=attempts)
-            for url in urls
-        )
+        super().__init__(urls, chain_id, timeout_seconds, on_switch)
         self.log_readers = {node: LogReader(node, origin) for node in self.nodes}
-        self._reported = self.nodes[0]
-        self._on_switch = on_switch
-        # The local chain is a single node. It can be reset to an earlier block, and only its
-        # pending block has the time of a moved clock.
-        self._may_lag = chain_id != LOCAL_CHAIN_ID
-        self._newest_seen = -1
+        self._is_following = is_following
         self._receipt_block = -1
         self._pinned_until = 0.0
-        self._block_time = BlockTime()
-        self._measure_at = 0.0
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
-        await self.check()
+        await self._patiently(self.check)
 
-    async def close(self) -> None:
-        """Close the connections. The client may not be used afterwards."""
-        for node in self.nodes:
-            await node.close()
+    async def catch_up(self) -> None:
+        """Find the newest head, and read nothing older from now on: for a command that acts on
+        what it reads. Raises ChainStuck."""
+        if self.is_public and not await self.node.mines_on_demand():
+            for _ in range(_HEAD_SAMPLES):
+                self._saw(await self._read("eth_blockNumber", [], integer))
+            await self.head()
+            self._pinned_until = math.inf
+
+    def expect(self, block: int) -> None:
+        """Let later reads see at least this block, which is known to exist."""
+        if block > self._receipt_block:
+            self._receipt_block = block
+            self._saw(max(block, self.newest))
+            self._pinned_until = max(self._pinned_until, time.monotonic() + PINNED_SECONDS)
 
     # -- reading ----------------------------------------------------------------------------------
 
@@ -132,43 +98,28 @@ class ChainClient:
 
         Raises NodeRefused if the chain has no such block.
         """
-        at = await self._pin(which)
-        block = await self._read_block(at, "eth_getBlockByNumber", [_tag(at), False], _block)
-        if block is None:
-            raise NodeRefused("eth_getBlockByNumber", -32001, f"no block {which}")
-        if which == "latest":
-            self._newest_seen = max(self._newest_seen, block.number)
-        return block
-
-    async def block_time(self) -> BlockTime:
-        """The chain's block time, measured over its newest blocks."""
-        if self.chain_id != LOCAL_CHAIN_ID and time.monotonic() >= self._measure_at:
-            newest = await self.block()
-            # The genesis block's time is arbitrary.
-            first = max(newest.number - SAMPLE_BLOCKS, 1)
-            if newest.number - first >= MIN_SAMPLE_BLOCKS:
-                self._block_time = BlockTime.between(await self.block(first), newest)
-                self._measure_at = time.monotonic() + _MEASURE_SECONDS
-        return self._block_time
-
-    async def blocks_in(self, span: Span) -> int:
-        """The number of this chain's blocks in a duration."""
-        return (await self.block_time()).blocks_in(span)
+        return await (self.head() if self._is_pinned(which) else self._block(which))
 
     async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
         """The code at an address; empty if it is not a contract."""
-        return await self._read_at(at, "eth_getCode", address, _bytes)
+        return await self._read_state(at, "eth_getCode", address, _bytes)
 
     async def balance_of(self, address: Address) -> int:
         """An account's balance of the chain's native currency, in wei."""
-        return await self._read_at("latest", "eth_getBalance", address, integer)
+        return await self._read_state("latest", "eth_getBalance", address, integer)
 
     async def nonce_of(self, address: Address, at: int | str = "latest") -> int:
         """An account's next nonce; `at="pending"` includes the transactions in the pool."""
-        nonce = await self._read_at(at, "eth_getTransactionCount", address, integer)
-        if at == "pending" and self._is_pinned():
+        nonce = await self._read_state(at, "eth_getTransactionCount", address, integer)
+        if at == "pending" and self._is_pinned(at):
             return max(nonce, await self._read("eth_getTransactionCount", [address, at], integer))
         return nonce
+
+    async def settled_nonce(self, address: Address) -> int:
+        """An account's next nonce in a block that all usable nodes have."""
+        if not (lag := await self.lag_blocks()):
+            return await self.nonce_of(address)
+        return await self.nonce_of(address, max((await self.block()).number - lag, 0))
 
     async def call(
         self,
@@ -183,11 +134,13 @@ class ChainClient:
 
         `gas` is for contracts of strangers: it limits their work and the length of the result.
         """
-        return await self._read_at(block, "eth_call", _call_fields(to, data, sender, gas), _bytes)
+        return await self._read_state(
+            block, "eth_call", _call_fields(to, data, sender, gas), _bytes
+        )
 
     async def execute(self, code: bytes, *, block: int | str = "latest") -> bytes:
         """The result of EVM code, which the node runs as if it created a contract."""
-        return await self._read_at(block, "eth_call", {"data": to_hex(code)}, _bytes)
+        return await self._read_state(block, "eth_call", {"data": to_hex(code)}, _bytes)
 
     async def estimate_gas(self, to: Address, data: bytes, *, sender: Address) -> int:
         """The gas that a transaction would use now. Raises ContractReverted if it would revert."""
@@ -196,8 +149,8 @@ class ChainClient:
     async def estimate(self, transaction: Mapping[str, str]) -> int:
         """Estimate the gas of any transaction in JSON-RPC's format, such as a contract's
         creation."""
-        if self._is_pinned():
-            return await self._read_at("latest", "eth_estimateGas", transaction, integer)
+        if self._is_pinned("latest"):
+            return await self._read_state("latest", "eth_estimateGas", transaction, integer)
         return await self._read("eth_estimateGas", [transaction], integer)
 
     async def logs(
@@ -241,19 +194,24 @@ class ChainClient:
     async def _some_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Call `LogReader.read` on the first node that has these events."""
+        """Call `LogReader.read` on the first node that has these events.
+
+        A node that lags may answer for a range with the events that it has. After `catch_up`, each
+        of the newest blocks is therefore named by its hash, which such a node refuses.
+        """
+        if self._pinned_until == math.inf:
+            old, number = self.newest - MAX_LAG.min_blocks, last if is_newest_first else first
+            if old < number <= self.newest:
+                named = [wanted.of_block((await self.block(number)).hash)]
+                return await self._read_block(number, LOGS_METHOD, named, decode_logs), 1
+            last = min(last, old) if number <= old else last
 
         async def read(node: Node) -> tuple[list[Log], int]:
             return await self.log_readers[node].read(
                 wanted, first, last, is_newest_first=is_newest_first
             )
 
-        for pause in _RATE_LIMIT_PAUSES:
-            try:
-                return await self._try_nodes(read)
-            except ChainRateLimited:
-                await asyncio.sleep(pause)
-        return await self._try_nodes(read)
+        return await self._patiently(lambda: self._try_nodes(read), outwaits_lag=self.is_public)
 
     async def fees(self) -> Fees:
         """The fees to offer now: the node's suggested tip, with room for the base fee to double."""
@@ -304,22 +262,22 @@ class ChainClient:
 
         async def ask(node: Node) -> Receipt | None:
             found = await node.request("eth_getTransactionReceipt", [to_hex(tx_hash)], _receipt)
-            if found is not None and found.block_number > self._newest_seen:
-                newest = await node.request("eth_blockNumber", [], integer)
-                self._newest_seen = max(self._newest_seen, newest)
+            if found is not None and found.block_number >= max(
+                self.newest, self._receipt_block + 1
+            ):
+                self._saw(newest := await node.request("eth_blockNumber", [], integer))
                 if found.block_number > newest:
                     raise BlockMissing(node.host, found.block_number)
             return found
 
-        receipt = await self._outwait_lag(ask)
-        for pause in _LAG_PAUSES if is_expected and self._may_lag else ():
+        receipt = await self._ask(ask)
+        for pause in providers.LAG_PAUSES if is_expected and self.is_public else ():
             if receipt is not None:
                 break
             await asyncio.sleep(pause)
-            receipt = await self._outwait_lag(ask)
-        if receipt is not None and receipt.block_number > self._receipt_block:
-            self._receipt_block = receipt.block_number
-            self._pinned_until = time.monotonic() + PINNED_SECONDS
+            receipt = await self._ask(ask)
+        if receipt is not None:
+            self.expect(receipt.block_number)
         return receipt
 
     async def receipt_of(self, log: Log) -> Receipt:
@@ -348,7 +306,7 @@ class ChainClient:
         It outlasts failures of the nodes, because the transaction may be mined all the same.
         """
         deadline = time.monotonic() + seconds
-        pause = _RECEIPT_POLL_SECONDS if self._may_lag else _LOCAL_MINING_SECONDS
+        pause = self.pace(_LOCAL_MINING_SECONDS, _RECEIPT_POLL_SECONDS)
         while True:
             with suppress(Unavailable, NodeRefused):
                 if (receipt := await self.receipt(tx_hash)) is not None:
@@ -377,135 +335,19 @@ class ChainClient:
 
     # -- nodes that lag ---------------------------------------------------------------------------
 
-    def _is_pinned(self) -> bool:
-        return self._may_lag and time.monotonic() < self._pinned_until
+    def _is_pinned(self, block: int | str) -> bool:
+        """Whether a block's name is replaced by the head's number. A node that lags refuses a
+        number, but answers for a name with its old state."""
+        if not self.is_public or block not in ("latest", "pending"):
+            return False
+        return time.monotonic() < self._pinned_until or (self._is_following and block == "latest")
 
-    async def _pin(self, block: int | str) -> int | str:
-        """Replace `latest` and `pending` by a block number for a while after a receipt. A node that
-        lags refuses a number, but answers for a name with its old state."""
-        if block not in ("latest", "pending") or not self._is_pinned():
-            return block
-        newest = await self._read("eth_blockNumber", [], integer)
-        self._newest_seen = max(self._newest_seen, newest)
-        return max(newest, self._receipt_block)
-
-    async def _read_at(
+    async def _read_state(
         self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
     ) -> Result:
-        """Send a request for state, whose parameters are a subject and a block."""
-        at = await self._pin(block)
-        return await self._read_block(at, method, [subject, _tag(at)], read)
-
-    async def _read_block(
-        self,
-        block: int | str,
-        method: str,
-        parameters: Sequence[object],
-        read: Callable[[Any], Result],
-    ) -> Result:
-        """Send a request that names `block`. If the block is known to exist, wait for a node that
-        has it.
-        """
-        if isinstance(block, str) or block > self._newest_seen or not self._may_lag:
-            return await self._read(method, parameters, read)
-
-        async def ask(node: Node) -> Result:
-            try:
-                result = await node.request(method, parameters, read)
-            except NodeRefused as refusal:
-                if is_behind(refusal.reason):
-                    raise BlockMissing(node.host, block) from refusal
-                raise
-            if result is None:
-                raise BlockMissing(node.host, block)
-            return result
-
-        return await self._outwait_lag(ask)
-
-    async def _outwait_lag(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
-        for pause in _LAG_PAUSES:
-            try:
-                return await self._try_nodes(ask)
-            except BlockMissing:
-                await asyncio.sleep(pause)
-        return await self._try_nodes(ask)
-
-    # -- the nodes --------------------------------------------------------------------------------
-
-    async def request(self, method: str, parameters: Sequence[object]) -> Any:
-        """Send a JSON-RPC request to the first node that works.
-
-        Repeating it with another node is safe: requests only read, or send a signed transaction.
-
-        Raises:
-            ContractReverted, NodeRefused: The response is an error.
-            ChainUnavailable, ChainTimeout, ChainRateLimited, WrongChain: No node returned a valid
-                response.
-        """
-        return await self._read(method, parameters, lambda result: result)
-
-    async def _read(
-        self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
-    ) -> Result:
-        """Send a request; returns its result, decoded by `read`."""
-        return await self._try_nodes(lambda node: node.request(method, parameters, read))
-
-    async def _try_nodes(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
-        """The result of `ask` for the first node that works."""
-        failures: list[RackstreamError] = []
-        for node in self._usable():
-            try:
-                answer = await ask(node)
-            except (EventsUnavailable, BlockMissing) as failure:
-                # The node is still good for everything else.
-                failures.append(failure)
-            except _FAILURES as failure:
-                node.failure = failure
-                failures.append(failure)
-                self._report_switch()
-            else:
-                node.failure = None
-                return answer
-        try:
-            raise _preferred(failures)
-        finally:
-            # The error's traceback refers to this list: without it, both are freed at once.
-            failures.clear()
-
-    async def check(self) -> None:
-        """Examine every node; exclude those that are unavailable, behind or on another chain.
-
-        Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
-        """
-        answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
-        best = max((one for one in answers if isinstance(one, int)), default=-1)
-        limit = MAX_LAG.min_blocks
-        if any(isinstance(one, int) and best - one > limit for one in answers):
-            with suppress(RackstreamError):
-                limit = await self.blocks_in(MAX_LAG)
-        for node, number in zip(self.nodes, answers, strict=True):
-            if isinstance(number, int):
-                behind = best - number
-                node.failure = ChainBehind(node.host, behind, limit) if behind > limit else None
-        self._report_switch()
-        if best < 0:
-            # Not `node.failure`: a request that succeeded meanwhile has cleared it.
-            raise _preferred([one for one in answers if not isinstance(one, int)])
-
-    @property
-    def node(self) -> Node:
-        """The node in use."""
-        return self._usable()[0]
-
-    def _usable(self) -> list[Node]:
-        """The usable nodes in order of preference: as configured, but failed ones last."""
-        known = [node for node in self.nodes if not isinstance(node.failure, ChainBehind)]
-        return sorted(known, key=lambda node: node.failure is not None) or list(self.nodes)
-
-    def _report_switch(self) -> None:
-        before, self._reported = self._reported, self.node
-        if before is not self._reported and self._on_switch is not None:
-            self._on_switch(before, self._reported)
+        """Send a request whose parameters are a subject and a block."""
+        at = (await self.head()).number if self._is_pinned(block) else block
+        return await self._read_block(at, method, [subject, tag(at)], read)
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
@@ -513,29 +355,6 @@ async def depth_of(client: ChainClient, confirmations: int | None) -> int:
     setting; without it, they last as long as CONFIRMED.
     """
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
-
-
-async def _newest_block(node: Node) -> int | RackstreamError:
-    """The node's newest block number, or the error, which is also stored as its failure."""
-    try:
-        return await node.newest_block()
-    except (*_FAILURES, NodeRefused) as failure:
-        node.failure = failure
-        return failure
-
-
-def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
-    """The error to raise: preferably a temporary one, because then a retry may succeed. Nodes
-    without old events will hardly get them; a node that lags will soon catch up.
-    """
-    return min(
-        failures,
-        key=lambda one: (
-            not isinstance(one, Unavailable),
-            isinstance(one, EventsUnavailable),
-            not isinstance(one, BlockMissing),
-        ),
-    )
 
 
 def _call_fields(
@@ -549,28 +368,12 @@ def _call_fields(
     return fields
 
 
-def _tag(block: int | str) -> str:
-    return hex(block) if isinstance(block, int) else block
-
-
 def _bytes(data: str) -> bytes:
     return bytes.fromhex(data.removeprefix("0x"))
 
 
 def _address(text: str) -> Address:
     return parse_address(text, "address")
-
-
-def _block(answer: Any) -> Block | None:
-    if answer is None:
-        return None
-    return Block(
-        integer(answer["number"]),
-        integer(answer["timestamp"]),
-        _bytes(answer["hash"]),
-        _bytes(answer["parentHash"]),
-        integer(answer.get("baseFeePerGas", "0x0")),
-    )
 
 
 def _receipt(answer: Any) -> Receipt | None:

@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from rackstream.errors import ChainUnavailable, WrongChain, reason_of
+from rackstream.proxies import proxy_for
 
 CACHE_SECONDS = 0.075
 # A local node responds within milliseconds. The caller may be an event loop, for which an old time
@@ -98,9 +99,11 @@ class ChainClock:
                 if self._parts.scheme == "https"
                 else http.client.HTTPConnection
             )
-            self._connection = kind(
-                self._parts.hostname or "", self._parts.port, timeout=TIMEOUT_SECONDS
-            )
+            proxy = proxy_for(self._parts)
+            hop = proxy or self._parts
+            self._connection = kind(hop.hostname or "", hop.port, timeout=TIMEOUT_SECONDS)
+            if proxy is not None:
+                self._connection.set_tunnel(self._parts.hostname or "", self._parts.port)
             # Otherwise it reconnects by itself, without the check of the chain id.
             self._connection.auto_open = 0
             self._connection.connect()

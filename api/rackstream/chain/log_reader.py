@@ -19,11 +19,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.chain.deployments import ContractRecord
-from rackstream.chain.node import Node, integer
-from rackstream.chain.refusals import LOGS_METHOD, is_behind
+from rackstream.chain.node import LOGS_METHOD, Node, integer, is_behind
 from rackstream.chain.views import Log
 from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.errors import ChainTimeout, ChainUnavailable, EventsUnavailable, NodeRefused
+from rackstream.errors import BlockMissing, ChainTimeout, EventsUnavailable, NodeRefused
 from rackstream.types import Address
 
 WINDOW_BLOCKS: Final = 10_000
@@ -96,12 +95,14 @@ class LogFilter:
 
     def request(self, first: int, last: int) -> dict[str, object]:
         """The parameter of `eth_getLogs` for these blocks, inclusive."""
-        return {
-            "address": list(self.addresses),
-            "topics": [_topic(topic) for topic in self.topics],
-            "fromBlock": hex(first),
-            "toBlock": hex(last),
-        }
+        return self._selection() | {"fromBlock": hex(first), "toBlock": hex(last)}
+
+    def of_block(self, block_hash: bytes) -> dict[str, object]:
+        """The same for one block (EIP-234)."""
+        return self._selection() | {"blockHash": to_hex(block_hash)}
+
+    def _selection(self) -> dict[str, object]:
+        return {"address": list(self.addresses), "topics": [_topic(topic) for topic in self.topics]}
 
 
 class LogReader:
@@ -123,7 +124,7 @@ class LogReader:
         """Events of as many of these blocks as the node accepts, from the first or the last one.
         Returns the events, oldest first, and the number of blocks.
 
-        Raises EventsUnavailable, or the errors of `Node.request` except NodeRefused.
+        Raises EventsUnavailable, BlockMissing, or the errors of `Node.request` except NodeRefused.
         """
         if self._is_old(first):
             await self.require_history()
@@ -134,8 +135,6 @@ class LogReader:
             try:
                 found = await self._request(wanted, start, start + blocks - 1)
             except NodeRefused as refusal:
-                if is_behind(refusal.reason):
-                    raise ChainUnavailable(self.node.url, refusal.reason) from refusal
                 if not is_repeated:
                     is_repeated = True
                     await asyncio.sleep(_REPEAT_SECONDS)
@@ -178,7 +177,12 @@ class LogReader:
         return newest is None or block < newest - RECENT_BLOCKS
 
     async def _request(self, wanted: LogFilter, first: int, last: int) -> list[Log]:
-        return await self.node.request(LOGS_METHOD, [wanted.request(first, last)], _logs)
+        try:
+            return await self.node.request(LOGS_METHOD, [wanted.request(first, last)], decode_logs)
+        except NodeRefused as refusal:
+            if is_behind(refusal.reason):
+                raise BlockMissing(self.node.host, last) from refusal
+            raise
 
 
 def decode_log(entry: dict[str, Any]) -> Log:
@@ -197,7 +201,7 @@ def decode_log(entry: dict[str, Any]) -> Log:
     )
 
 
-def _logs(answer: Any) -> list[Log]:
+def decode_logs(answer: Any) -> list[Log]:
     return [decode_log(entry) for entry in answer]
 
 

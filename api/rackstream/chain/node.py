@@ -8,17 +8,20 @@ chain id is checked before the next request, because the URL may now serve anoth
 from __future__ import annotations
 
 import asyncio
+import re
+import time
 import zlib
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from email.utils import parsedate_to_datetime
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import urljoin, urlsplit
 
 from pydantic_core import from_json, to_json
 
 from rackstream.chain.abi import decode_revert
-from rackstream.chain.refusals import LOGS_METHOD, is_rate_limit
 from rackstream.errors import (
     ChainRateLimited,
     ChainTimeout,
@@ -54,6 +57,34 @@ _HEADERS = {
 _REDIRECTS = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 _MAX_REDIRECTS = 5
 
+_MAX_HOLD_SECONDS: Final = 60.0
+"""A node that asks for a longer pause is tried again after this."""
+
+LOGS_METHOD: Final = "eth_getLogs"
+
+# JSON-RPC has no common codes for refusals: -32005 is a rate limit at Infura and Chainstack, and
+# also too wide a range of blocks. So messages are compared first.
+_RATE_LIMITS: Final = re.compile(
+    r"rate.?limit"  # Base (-32016), Ankr, dRPC
+    r"|too many requests"
+    r"|request limit"  # QuickNode: "25/second request limit reached" (-32007)
+    r"|request (rate|count) exceeded"  # Infura: "project ID request rate exceeded" (-32005)
+    r"|\brps limit"  # Chainstack (-32005)
+    r"|compute units|capacity limit"  # Alchemy (429)
+    r"|throttl"
+    r"|quota",
+    re.IGNORECASE,
+)
+
+# A node behind a load balancer that lacks the newest blocks.
+_BEHIND: Final = re.compile(
+    r"beyond (the )?(current )?head|header not found|unknown block|block not found"
+    r"|could not be found|cannot be found|not yet available|BlockOutOfRange",
+    re.IGNORECASE,
+)
+
+_LIMIT_EXCEEDED: Final = -32005
+
 Result = TypeVar("Result")
 
 
@@ -62,12 +93,15 @@ class Node:
 
     `failure` is the reason not to use it, or None. `ChainClient` sets it after a failed request and
     after comparing nodes. `newest` is the newest block when `newest_block` was last called.
+    `requests` counts those that were sent, by method.
     """
 
     def __init__(self, url: str, *, chain_id: int, timeout_seconds: float, attempts: int) -> None:
         self.url = url
         self.failure: RackstreamError | None = None
         self.newest: int | None = None
+        self.requests = Counter[str]()
+        self._held_until = 0.0
         self._chain_id = chain_id
         self._timeout_seconds = timeout_seconds
         self._attempts = attempts
@@ -88,6 +122,12 @@ class Node:
         self._is_chain_checked = False
         self.newest = newest = await self.request("eth_blockNumber", [], integer)
         return newest
+
+    async def mines_on_demand(self) -> bool:
+        """Whether it is a development node that makes blocks only for transactions."""
+        with suppress(RackstreamError):
+            return await self.request("hardhat_getAutomine", [], lambda answer: answer is True)
+        return False
 
     async def request(
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
@@ -115,7 +155,7 @@ class Node:
         try:
             return read(_answer(method, response))
         except NodeRefused as refusal:
-            if is_rate_limit(method, refusal.error_code, refusal.reason):
+            if _is_rate_limit(method, refusal.error_code, refusal.reason):
                 raise ChainRateLimited(self.host, refusal.reason) from refusal
             raise
         except (AttributeError, KeyError, TypeError, ValueError, InvalidInput) as error:
@@ -142,13 +182,14 @@ class Node:
 
     async def _post(self, method: str, parameters: Sequence[object]) -> Any:
         """The whole JSON-RPC response to one HTTP request."""
+        if (held := self._held_until - time.monotonic()) > 0:
+            raise ChainRateLimited(self.host, "HTTP 429", held)
+        self.requests[method] += 1
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}
         async with asyncio.timeout(self._timeout_seconds), self._connections:
             status, content = await self._exchange(to_json(request))
         if status < HTTPStatus.MULTIPLE_CHOICES:
             return from_json(content)
-        if status == HTTPStatus.TOO_MANY_REQUESTS:
-            raise ChainRateLimited(self.host, "HTTP 429")
         if status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
             raise NodeRefused(method, status, "HTTP 413")
         # Providers refuse ranges of events with any status. For other requests, only 400 is about
@@ -173,6 +214,10 @@ class Node:
             if response.status not in _REDIRECTS or location is None:
                 break
             url = _redirected(url, location.decode())
+        if response.status == HTTPStatus.TOO_MANY_REQUESTS:
+            seconds = _retry_seconds(response.header(b"retry-after"))
+            self._held_until = time.monotonic() + min(seconds, _MAX_HOLD_SECONDS)
+            raise ChainRateLimited(self.host, "HTTP 429", seconds)
         content = b"".join(parts)
         if response.header(b"content-encoding") == b"gzip":
             content = zlib.decompress(content, wbits=16 + zlib.MAX_WBITS)
@@ -189,6 +234,28 @@ class Node:
         origin.headers.update(_HEADERS)
         self._pools[url] = pool = ConnectionPool(origin, _KEEP_ALIVE_SECONDS)
         return pool
+
+
+def _is_rate_limit(method: str, code: int, message: str) -> bool:
+    """Whether the node would accept the same request later."""
+    if code == HTTPStatus.TOO_MANY_REQUESTS or _RATE_LIMITS.search(message):
+        return True
+    # For events, the same code refuses a range or its number of results.
+    return code == _LIMIT_EXCEEDED and method != LOGS_METHOD
+
+
+def is_behind(message: str) -> bool:
+    """Whether the node does not have a block yet that others have."""
+    return _BEHIND.search(message) is not None
+
+
+def _retry_seconds(header: bytes | None) -> float:
+    """The pause that `Retry-After` asks for, in seconds or as a date. Without one, a second."""
+    text = (header or b"").decode("latin-1").strip()
+    with suppress(ValueError):
+        date = None if text.isdecimal() else parsedate_to_datetime(text)
+        return max(int(text) if date is None else date.timestamp() - time.time(), 0)
+    return 1.0
 
 
 def _redirected(url: str, location: str) -> str:

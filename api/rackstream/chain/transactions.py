@@ -59,6 +59,7 @@ _REFUSALS: Final[Mapping[str, Refusal]] = {
     "nonce too low": Refusal.NONCE_TOO_LOW,  # all
     "oldnonce": Refusal.NONCE_TOO_LOW,  # older nethermind
     "insufficient funds": Refusal.INSUFFICIENT_FUNDS,  # all
+    "have enough funds": Refusal.INSUFFICIENT_FUNDS,  # hardhat
     "insufficientfunds": Refusal.INSUFFICIENT_FUNDS,  # older nethermind
 }
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
@@ -56,7 +57,10 @@ COMMANDS: Final = {
     **_services(None, "client", "agent", "access", "statement", "audit"),
     **_services("mcp", "mcp"),
     **_services("server", "oracle", "gateway", "keeper", "web", "ngram"),
-    **{name: _Entry(f"hosting.commands:{name}", "server") for name in ("init", "apply", "serve")},
+    **{
+        name: _Entry(f"hosting.commands:{name}", "server")
+        for name in ("init", "apply", "serve", "status", "backup", "restore", "key")
+    },
     "gpu": _Entry("cli.gpu:gpu"),
     "account": _Entry("cli.account:account"),
     "profile": _Entry("cli.profile:profile"),
@@ -72,6 +76,8 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
     "Start": {
         "demo, up": "see a day of a cluster; keep a local system running",
         "init, apply, serve": "put this machine's GPUs on a network, from one file",
+        "status, key": "see what this machine needs; replace one of its keys",
+        "backup, restore": "save what cannot be rebuilt; bring it back",
         "profile, account": "choose a chain; create or import a key",
     },
     "Invest": {
@@ -126,13 +132,17 @@ class _Program(click.Command):
         return args
 
     def invoke(self, ctx: click.Context) -> None:
-        arguments = ctx.args
+        from rackstream.kit.cli.failures import reported
+
+        arguments, file = ctx.args, Path("rackstream.toml")
         if self.name in ("statement", "audit"):
             from rackstream.cli.profile_services import apply_profile
-            from rackstream.kit.cli.failures import reported
 
             with reported():
                 arguments = apply_profile(self.name, arguments)
+        elif arguments == ["check"] and file.exists() and find_spec("fastapi"):
+            with reported():
+                import_module("rackstream.hosting.programs").adopt_settings(file, self.name)
         sys.argv = [ctx.command_path, *arguments]
         sys.exit(self._run())
 
@@ -196,9 +206,10 @@ def _print_version(ctx: click.Context, _: click.Parameter, is_given: bool) -> No
 @click.pass_context
 def rackstream(ctx: click.Context) -> None:
     """Shares of GPU clusters, paid by the second. Each command has --help."""
-    from rackstream.proxies import exempt_loopback
+    from rackstream.proxies import exempt_loopback, share_authorities
 
     exempt_loopback()
+    share_authorities()
     ctx.meta[READ_NOTICES] = _read_notices
 
 

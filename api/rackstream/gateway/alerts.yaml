@@ -9,3 +9,23 @@ groups:
         annotations:
           summary: A gateway's coins last for less than three days
           runbook: api/rackstream/gateway/README.md#rackstreamgatewaybalancelow
+      - alert: RackstreamGatewayDown
+        expr: up{job="rackstream-gateway"} == 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: A gateway does not respond
+          runbook: api/rackstream/gateway/README.md#rackstreamgatewaydown
+      - alert: RackstreamGatewayNotReady
+        expr: rackstream_gateway_failing == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: A gateway runs but cannot work
+          runbook: api/rackstream/gateway/README.md#rackstreamgatewaynotready
+      - alert: RackstreamChargesNotCollected
+        expr: min_over_time(rackstream_gateway_uncollected_usd6[1d]) > 10000000 and increase(rackstream_gateway_collected_usd6_total[1d]) == 0
+        labels: {severity: ticket}
+        annotations:
+          summary: A gateway is owed more than ten dollars, and has collected nothing for a day
+          runbook: api/rackstream/gateway/README.md#rackstreamchargesnotcollected

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import nullcontext, suppress
 from functools import partial
+from typing import Final
 
 import structlog
 
@@ -26,8 +27,6 @@ from rackstream.errors import (
     ContractReverted,
     NotFound,
     NotStarted,
-    RackstreamError,
-    StoreUnavailable,
     Unavailable,
 )
 from rackstream.gateway.billing.credentials import receipts_reader
@@ -63,6 +62,7 @@ from rackstream.gateway.x402.external_settlements import ExternalSettlements
 from rackstream.gateway.x402.facilitator import Facilitator
 from rackstream.gateway.x402.payment_reservations import PaymentReservations
 from rackstream.gateway.x402.refunds import RefundSender
+from rackstream.service.health import common_failures, watch_health
 from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.gas_cost import GasCost
@@ -81,6 +81,8 @@ from rackstream.store.x402_refunds import RefundStore
 from rackstream.types import Address
 
 _log = structlog.get_logger(__name__)
+
+_SALES_SECONDS: Final = 10.0
 
 
 class Gateway:
@@ -105,7 +107,7 @@ class Gateway:
         self.recent_answers = RecentAnswers()
         self.fleet = fleet
         self._client = client = ChainClient(
-            *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin
+            *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin, is_following=True
         )
         self._payments = payments = InferencePayments(
             client, deployment.address_of("InferencePayments")
@@ -113,7 +115,7 @@ class Gateway:
         is_shared = settings.peer_url is not None
         self._database = database = Database(database_url, is_shared=is_shared)
         self._processes = ProcessStore(database)
-        owned = set() if is_shared else set(range(LEAD + 1))
+        self._owned = owned = set() if is_shared else set(range(LEAD + 1))
         self.metrics.partitions.set_function(lambda: len(owned - {LEAD}))
         self.metrics.leading.set_function(lambda: LEAD in owned)
         self.journal_store = JournalStore(database, owned)
@@ -190,7 +192,9 @@ class Gateway:
             metrics=self.metrics,
             max_fee_per_gas=settings.max_fee_per_gas,
             turn=self._processes.sending if is_shared else nullcontext,
+            on_unpaid=lambda: self._balance.is_doubted.set(),
         )
+        self.metrics.watch_chain(client)
         self._balance = BalanceForecaster(
             client=client,
             account=self.address,
@@ -276,6 +280,7 @@ class Gateway:
         self._cluster_monitor = ClusterMonitor(fleet, client, deployment, clock)
         self._lease_monitor = LeaseMonitor(fleet, client, deployment)
         self._trace_lock = asyncio.Lock()
+        self._answers: dict[str, bool] = {}
         self._is_started = False
 
     async def run(self) -> None:
@@ -291,6 +296,8 @@ class Gateway:
                     "models": self.model_info.run,
                     "fleet": self._fleet_watcher.run,
                     **self._leading_loops(),
+                    "sales": self._watch_sales,
+                    "health": lambda: watch_health(self.failures, self.metrics),
                     "lock": self._channel_locks.run,
                     "nodes": lambda: watch_nodes(self._client, self._minimum_amounts.refresh),
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
@@ -358,6 +365,8 @@ class Gateway:
             found = await self.collections.of(stored.collection_id)
             assert found is not None
             collection, leaves = found
+            if collection.is_lost:
+                return None
             return ReceiptProof(
                 collection.root, leaves, collection.tx_hash, collection.block_number
             )
@@ -398,21 +407,30 @@ class Gateway:
 
     async def failures(self) -> dict[str, str]:
         """Readiness problems, by dependency."""
-        found: dict[str, str] = {}
         if not self._is_started:
-            found["start"] = "not connected to the database and the node yet"
-        else:
-            try:
-                await self._database.ping()
-            except StoreUnavailable as error:
-                found["database"] = error.message
-            try:
-                await self._client.block()
-            except RackstreamError as error:
-                found["chain"] = error.message
-            if not any(health.is_live for health in self.fleet.health.values()):
-                found["fleet"] = "no cluster is live"
+            return {"start": "not connected to the database and the node yet"}
+        folder = self._settings.data_dir
+        found = await common_failures(self._client, self._database, self._balance, folder)
+        if self._journal.failure is not None:
+            found.setdefault("database", self._journal.failure.message)
+        if not any(health.is_live for health in self.fleet.health.values()):
+            found["fleet"] = "no cluster is live"
+        elif self._answers and not any(self._answers.values()):
+            found["servers"] = f"no model server answers: {', '.join(self._answers)}"
         return found
+
+    async def _watch_sales(self) -> None:
+        """Export which model servers answer, and the charges that are not collected."""
+        while True:
+            await asyncio.sleep(_SALES_SECONDS)
+            servers = [
+                one for cluster in self.fleet.clusters for one in self.fleet.servers(cluster)
+            ]
+            answers = await asyncio.gather(*map(self._upstreams.is_answering, servers))
+            self._answers = {one.host: is_up for one, is_up in zip(servers, answers, strict=True)}
+            self.metrics.servers(self._answers)
+            is_leading = LEAD in self._owned
+            self.metrics.uncollected.set(await self.collections.due_usd6() if is_leading else 0)
 
     async def _start(self) -> None:
         await self._client.connect()

@@ -49,6 +49,9 @@ class Metrics(SendingMetrics):
         self.waiting = self._gauge(
             "rackstream_gateway_waiting_requests", "Paid requests that wait for a server's slot."
         )
+        self._servers = self._gauge(
+            "rackstream_gateway_server_up", "1 if a model server answers.", "host"
+        )
         self.partitions = self._gauge(
             "rackstream_gateway_partitions", "Partitions of payers that this process serves, of 64."
         )
@@ -110,6 +113,11 @@ class Metrics(SendingMetrics):
             self._tokens.labels(cluster, model, "output"),
             self._charged.labels(cluster),
         )
+
+    def servers(self, answers: Mapping[str, bool]) -> None:
+        self._servers.clear()
+        for host, is_up in answers.items():
+            self._servers.labels(host).set(is_up)
 
     def refused(self, reason: str) -> None:
         self._refused.labels(reason).inc()

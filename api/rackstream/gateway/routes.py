@@ -312,8 +312,8 @@ operations.get("/livez", summary="Liveness")(get_livez)
 
 @operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
-    """200 if the database and the node answer and a cluster is live; otherwise 503 with the
-    reasons.
+    """200 if database, chain and disk work, the account can pay for gas, a cluster is live and a
+    model server answers; otherwise 503 with the reasons.
     """
     gateway: Gateway = request.app.state.gateway
     failures = await gateway.failures()

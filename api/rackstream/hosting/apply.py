@@ -6,6 +6,7 @@
 4. Schedule a change if the specification differs from the file.
 5. Become its operator, issue the shares, and go live.
 6. Sign the prices, and send the services coins for gas.
+7. Say what still differs from the file, such as a change whose notice runs.
 
 Each step reads the chain first, so the command can be interrupted and repeated. It keeps no state
 of its own but the cluster's id in the GPU manifest.
@@ -28,7 +29,7 @@ from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS
 from rackstream.features.shares.plans import issue
 from rackstream.formatting import shares, utc
-from rackstream.hosting import gas, own_platform, prices
+from rackstream.hosting import gas, own_platform, prices, successors
 from rackstream.hosting.config import Config
 from rackstream.kit.cli.run import Run
 from rackstream.types import ClusterId, Epoch
@@ -43,29 +44,42 @@ class WaitingForPlatform(Conflict):
     code = "waiting-for-platform"
 
 
-async def apply(run: Run, config: Config) -> None:
+async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     """Raises WaitingForPlatform after it has printed what others must do."""
     platform, is_own = run.platform, config.platform is None
     for warning in config.cluster.warnings():
         run.warn(f"warning: {warning}")
-    servers = prices.find_servers(config)
+    successors.ensure_keys(config)
+    if (config.data / "logs").exists():
+        # Services that have run need gas, whatever stops the other steps.
+        await run.send(await gas.refill(platform.client, config))
+    servers = prices.find_servers(config) if signs_prices else []
     if is_own:
         terms = [term for sale in config.sales for term in prices.describe(sale)]
         await own_platform.deploy(run, config, terms)
-        if "reporter" in config.services:
-            await own_platform.start_reporter(run, config)
-        await own_platform.admit_owner(run)
+        await own_platform.admit_owner(run, run.address)
+    waiting = await successors.register_reporter(run, config)
 
     cluster_id = await _register(run, config)
     gpus = GpuSet(ClusterId(cluster_id), config.gpus)
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
-    await _change_spec(run, config, cluster_id)
+    waiting += await successors.become_issuer(run, cluster_id)
+    waiting += await _change_spec(run, config, cluster_id)
+    waiting += successors.unlisted_agent(config)
+    status = (await platform.cluster(cluster_id)).status
     if not await platform.authority.is_operator(run.address, cluster_id):
+        if status not in _NOT_LIVE:
+            raise Conflict(
+                f"{run.address} is not the operator of cluster {cluster_id}, and `apply` undoes no"
+                " revocation. The issuer can appoint it: `rackstream cluster appoint`"
+            )
         await run.send(
             await plans.appoint(platform, run.address, cluster_id, roles.OPERATOR, run.address)
         )
     await _go_live(run, config, gpus)
+    if status not in (*_NOT_LIVE, ClusterStatus.LIVE):
+        waiting.append(f"The cluster is {status.name.lower()}, so it sells nothing.")
 
     if servers:
         await prices.write_fleet(run, config, cluster_id, servers)
@@ -75,11 +89,15 @@ async def apply(run: Run, config: Config) -> None:
     if "://" in run.connection.deployments and not run.mode.dry_run:
         deployments.save(config.records, platform.deployment)
     start = utc(epoch_start(Epoch((await platform.cluster(cluster_id)).first_epoch)))
-    run.say(
+    text = (
         f"Cluster {cluster_id} matches {config.path.name}. It is measured from {start} on;"
-        " `rackstream serve` runs its services.",
-        clusterId=cluster_id,
+        " `rackstream serve` runs its services."
     )
+    if waiting:
+        text = "\n  ".join(
+            [f"Cluster {cluster_id} still differs from {config.path.name}:", *waiting]
+        )
+    run.say(text, clusterId=cluster_id, waiting=waiting)
 
 
 async def _register(run: Run, config: Config) -> int:
@@ -114,7 +132,7 @@ async def _find(run: Run, config: Config) -> int | None:
 
     It is found whatever else has changed in the file, so an edit never registers a second one.
     """
-    platform, named = run.platform, None
+    platform, listed, named = run.platform, config.gpus.cluster_id, None
     async for event in platform.registry.newest_first(
         ["ClusterRegistered"], from_block=platform.block_of("ClusterRegistry")
     ):
@@ -122,9 +140,10 @@ async def _find(run: Run, config: Config) -> int | None:
             cluster_id = int(event.fields["clusterId"])
             if event.fields["spec"][SPEC_FIELDS.index("gpuSetRoot")] == config.gpus.root:
                 return cluster_id
-            if cluster_id == config.gpus.cluster_id:
+            if cluster_id == listed:
                 named = cluster_id
-    return named
+    # An owner whose key was replaced is the operator, and not the first issuer.
+    return named or (listed if await platform.authority.is_operator(run.address, listed) else None)
 
 
 async def _first_spec(run: Run, cluster_id: int) -> dict[str, bytes | int]:
@@ -137,13 +156,13 @@ async def _first_spec(run: Run, cluster_id: int) -> dict[str, bytes | int]:
     return dict(zip(SPEC_FIELDS, (await anext(events)).fields["spec"], strict=True))
 
 
-async def _change_spec(run: Run, config: Config, cluster_id: int) -> None:
+async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
+    """Returns the change that is not in force yet."""
     platform = run.platform
     spec = config.cluster.spec
     change = await spec_changes.prepare(platform, cluster_id, spec, may_be_present=True)
     await run.send(await plans.schedule_spec(platform, run.address, change))
-    if change.fields:
-        run.say("\n".join(change.describe()))
+    return change.describe() if change.fields else []
 
 
 async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:

@@ -1,18 +1,24 @@
-"""`rackstream init`, `rackstream apply` and `rackstream serve`."""
+"""The commands that work on `rackstream.toml`."""
 
 from __future__ import annotations
 
 import sys
-from contextlib import suppress
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from rackstream.kit.cli.needs import Needs
-from rackstream.kit.cli.nouns import SETTINGS, PlainCommand
+from rackstream.kit.cli.nouns import SETTINGS, Group, PlainCommand
 from rackstream.kit.cli.options import InputFile, SixDecimals, json_option
 
+_KEYS: Final = ("api", "keeper", "gas", "agent", "reporter", "gateway", "owner")
+
+_yes_option: Final = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
 _file_option: Final = click.option(
     "--file",
     "path",
@@ -93,10 +99,8 @@ def init(path: Path, **given: Any) -> None:
         raise click.UsageError("--reporter must begin with http:// or https://")
     if given["dcgm_url"] and given["amd_url"]:
         raise click.UsageError("--dcgm-url and --amd-url exclude each other")
-    try:
+    with _file_errors():
         asyncio.run(scaffold.create(path.resolve(), scaffold.Answers(**given), click.echo))
-    except OSError as error:
-        raise click.ClickException(f"{error.filename}: {error.strerror}") from error
 
 
 def _ask(given: dict[str, Any], own: str) -> None:
@@ -115,14 +119,14 @@ def _ask(given: dict[str, Any], own: str) -> None:
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
 @_file_option
-@click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
+@_yes_option
 @click.option("--dry-run", is_flag=True, help="Check and show the next steps; send nothing.")
 @json_option
 def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
     """Do on chain whatever rackstream.toml describes and is missing.
 
-    Run it again after an interruption or an edit, and to send the services more coins for gas. If
-    the platform's registrar must act first, it prints how, and exits with status 1.
+    Run it again after an interruption or an edit. If the platform's registrar must act first, it
+    prints how, and exits with status 1.
     """
     from rackstream.hosting import apply, config
     from rackstream.kit.cli.run import Mode, start
@@ -136,7 +140,7 @@ def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
 @_file_option
 @click.option("--systemd", is_flag=True, help="Print a systemd unit for this command instead.")
 def serve(path: Path, systemd: bool) -> None:
-    """Run the services in rackstream.toml, and restart those that die.
+    """Run the services in rackstream.toml, restart those that die, and refill their gas.
 
     A service's own environment variable, such as RACKSTREAM_GATEWAY_PORT, outranks the file.
     """
@@ -148,3 +152,100 @@ def serve(path: Path, systemd: bool) -> None:
         return
     with suppress(KeyboardInterrupt):
         serve.serve(file, click.echo)
+
+
+@click.command(cls=PlainCommand, context_settings=SETTINGS)
+@_file_option
+@json_option
+def status(path: Path, is_json: bool) -> None:
+    """Show this machine's services, node, gas, reports, sales, disk and backup.
+
+    Each problem comes with its remedy. Exits with status 1 if there is one. For the contracts, see
+    `rackstream platform status`.
+    """
+    import asyncio
+    import json
+
+    from rackstream.hosting import config, status
+
+    findings = asyncio.run(status.examine(config.read(path)))
+    is_well = not any(finding.remedy for finding in findings)
+    checks = [{"subject": one.subject, "text": one.text, "remedy": one.remedy} for one in findings]
+    document = json.dumps({"isWell": is_well, "checks": checks}, indent=2)
+    click.echo(document if is_json else "\n".join(map(str, findings)))
+    sys.exit(0 if is_well else 1)
+
+
+@click.command(cls=PlainCommand, context_settings=SETTINGS)
+@click.argument("target", type=click.Path(dir_okay=False, path_type=Path), required=False)
+@_file_option
+def backup(target: Path | None, path: Path) -> None:
+    """Write keys, files and databases to TARGET, also while `serve` runs.
+
+    The default is backups/TIME.tar beside rackstream.toml. The keys in it are encrypted under
+    keys/backup.password, which the first backup creates.
+    """
+    from rackstream.hosting import backup, config
+
+    file = config.read(path)
+    name = time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
+    with _file_errors():
+        backup.create(file, target or file.path.with_name("backups") / name, click.echo)
+
+
+@click.command(cls=PlainCommand, context_settings=SETTINGS)
+@click.argument("source", type=InputFile())
+@click.option(
+    "--password-file", type=InputFile(), default="keys/backup.password", show_default=True
+)
+@_yes_option
+def restore(source: Path, password_file: Path, yes: bool) -> None:
+    """Restore the backup SOURCE into this folder, and say how much can be lost.
+
+    It replaces the databases, and adds the keys and files that are missing. If `serve` runs, its
+    services stop meanwhile.
+    """
+    import asyncio
+
+    from rackstream.hosting import backup
+
+    def ask() -> bool:
+        return yes or click.confirm("Restore?", abort=True, err=True)
+
+    with _file_errors():
+        asyncio.run(backup.restore(source, password_file, Path.cwd(), ask, click.echo))
+
+
+@click.group(cls=Group, context_settings=SETTINGS)
+def key() -> None:
+    """The keys of this machine."""
+
+
+@key.command("replace")
+@click.argument("name", type=click.Choice(_KEYS))
+@click.option("--to", metavar="ALIAS", help="For owner: an account of yours. Default: a new key.")
+@_file_option
+@_yes_option
+@click.option("--dry-run", is_flag=True, help="Show what it would do; change nothing.")
+def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool) -> None:
+    """Replace a key, also a stolen one. It says first what that does to customers and money."""
+    from rackstream.hosting import apply, config, replacement
+    from rackstream.kit.cli.run import Mode, start
+
+    if to is not None and name != "owner":
+        raise click.UsageError("--to is only for owner")
+    file, needs = config.read(path), Needs("the owner", True)
+    replacing = partial(replacement.replace_key, name=name.replace("api", "session"), to=to)
+    start(file.connection, Mode(yes, dry_run), needs, lambda run: replacing(run, file))
+    if not dry_run:
+        file = config.read(path)
+        applying = partial(apply.apply, config=file, signs_prices=name == "owner")
+        start(file.connection, Mode(yes), needs, applying)
+
+
+@contextmanager
+def _file_errors() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise click.ClickException(f"{error.filename or 'a file'}: {error.strerror}") from error

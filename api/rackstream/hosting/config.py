@@ -11,7 +11,7 @@ from pydantic import AliasChoices
 from pydantic.alias_generators import to_camel
 
 from rackstream.chain import deployments
-from rackstream.config_files import Problems, as_table, check_keys, read_table, text_in
+from rackstream.config_files import Problems, as_table, check_keys, read_table, refuse, text_in
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.signing.codec import parse_uint
@@ -73,7 +73,8 @@ class Sale:
 @dataclass(frozen=True)
 class Config:
     """The file's content. `platform` is the URL or folder of another party's deployment record, or
-    None for one's own. `services` has the settings of each service to run, by their field."""
+    None for one's own. `services` has the settings of each service to run, by their field.
+    `weekly_cap_wei` limits the refills of gas; None if there are none."""
 
     path: Path
     rpc_url: str = field(repr=False)
@@ -85,6 +86,7 @@ class Config:
     manifest: Path
     sales: tuple[Sale, ...]
     services: Mapping[str, Mapping[str, str]] = field(repr=False)
+    weekly_cap_wei: int | None
 
     @property
     def gpus(self) -> GpuSet:
@@ -102,6 +104,12 @@ class Config:
     @property
     def fleet(self) -> Path:
         return self.data / "fleet.json"
+
+    @property
+    def signers(self) -> list[str]:
+        """The names of the keys that `serve` needs."""
+        names = [name for name in self.services if name != "web"]
+        return [*names, "gas"] if self.weekly_cap_wei else names
 
     @property
     def records(self) -> Path:
@@ -130,7 +138,7 @@ def read(path: Path) -> Config:
         )
     document, problems, folder = read_table(path), Problems(), path.resolve().parent
     check = problems.check
-    check_keys(document, {*_TOP_KEYS, *SERVICES}, path.name, problems.add)
+    check_keys(document, {*_TOP_KEYS, *SERVICES, "gas"}, path.name, problems.add)
     rpc_url, chain_id = check(_node, document), check(_chain_id, document)
     platform, account = check(text_in, document, "platform"), check(text_in, document, "account")
     reporters = check(_reporters, document)
@@ -141,6 +149,7 @@ def read(path: Path) -> Config:
     services = {name: _settings(document, name, problems) for name in SERVICES if name in document}
     if "gateway" in services and not document.get("sell"):
         problems.add(InvalidInput("[gateway] has nothing to sell: add a [[sell]], or remove it"))
+    weekly_cap_wei = check(_weekly_cap, document) if "gas" in document else None
     problems.raise_any(str(path))
     assert rpc_url and chain_id and account and cluster and manifest  # noqa: PT018
     return Config(
@@ -154,6 +163,7 @@ def read(path: Path) -> Config:
         manifest,
         sales,
         services,
+        weekly_cap_wei,
     )
 
 
@@ -200,6 +210,13 @@ def _sales(tables: object, folder: Path, problems: Problems) -> tuple[Sale, ...]
                 problems.add(InvalidInput(f"the model {model!r} has two prices: keep one"))
         sales.append(Sale(url, models, price, folder / key_file if key_file else None, gpus or ()))
     return tuple(sales)
+
+
+def _weekly_cap(document: Mapping[str, Any]) -> int:
+    check_keys(table := _table(document, "gas"), {"weeklyCap"}, "[gas]", refuse)
+    if not (millionths := parse_amount(table.get("weeklyCap"), "weeklyCap")):
+        raise Malformed("weeklyCap", 0, "more than 0 coins. For no refills, remove [gas]")
+    return millionths * 10**12
 
 
 def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:

@@ -1,15 +1,25 @@
-"""The coins that the accounts of a machine need. People fund only the owner; it funds the rest."""
+"""The coins that the accounts of a machine need.
+
+People fund the owner, and `apply` passes the services their part. From then on `serve` refills them
+from the gas account, under a weekly cap. It notes each refill in a file before it sends it. A
+transaction of the account that the file lacks, as after a restore, counts as the largest refill.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import Final
+import asyncio
+import json
+from collections.abc import Callable, Collection
+from typing import Final, NamedTuple
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.plan import Plan, Step
-from rackstream.formatting import coins
+from rackstream.config_files import read_json
+from rackstream.formatting import SECONDS_A_DAY, coins
 from rackstream.hosting.config import Config
-from rackstream.hosting.keystores import ensure_key
+from rackstream.hosting.keystores import keystore_of, newest_of, write_private
+from rackstream.kit.cli.accounts import address_in, find_signer
+from rackstream.types import Address
 
 PLATFORM_GAS: Final = 65_000_000
 CLUSTER_GAS: Final = 8_000_000
@@ -20,12 +30,31 @@ WEEKLY_GAS: Final = {
     "keeper": 168 * 130_000,  # a distribution an hour
 }
 
+REFILLS_FILE: Final = "refills.json"
+
+PORTIONS: Final = 4
+"""One refill is at most this part of the weekly cap."""
+
+_MINING_SECONDS: Final = 60
+
 _MIN_WEI_PER_GAS: Final = 50_000_000
 """The lowest gas price to plan with. On rollups, most of the cost is a fee for data, not gas."""
 
 
 async def wei_per_gas(client: ChainClient) -> int:
     return max((await client.fees()).max_fee, _MIN_WEI_PER_GAS)
+
+
+class _Refill(NamedTuple):
+    account: Address
+    nonce: int
+    wei: int
+    at: int
+
+
+def weekly_cap_gas(services: Collection[str]) -> int:
+    """The default cap: twice what the services are expected to need."""
+    return 2 * sum(gas for name, gas in WEEKLY_GAS.items() if name in services)
 
 
 def needed_gas(services: Collection[str], *, deploys: bool) -> dict[str, int]:
@@ -36,16 +65,72 @@ def needed_gas(services: Collection[str], *, deploys: bool) -> dict[str, int]:
     }
 
 
-async def refill(client: ChainClient, config: Config) -> Plan:
-    """Fill each service's account up to a week's gas, if it has less than half of that."""
-    price, steps = await wei_per_gas(client), []
+async def _lacking(client: ChainClient, config: Config) -> dict[str, tuple[Address, int]]:
+    """The services with less than half a week's gas: their accounts, and what a week lacks."""
+    price, found = await wei_per_gas(client), {}
     for name, gas in WEEKLY_GAS.items():
         if name in config.services:
-            address = ensure_key(config.keys, name)
-            held = await client.balance_of(address)
-            if held < gas * price // 2:
-                wei = gas * price - held
-                text = f"Send {coins(wei)} coins to the {name}, {address}, for a week's gas."
-                steps.append(Step(address, b"", text, wei=wei))
+            address = address_in(newest_of(config.keys, name))
+            if (held := await client.balance_of(address)) < gas * price // 2:
+                found[name] = address, gas * price - held
+    return found
+
+
+def _transfer(name: str, address: Address, wei: int) -> Step:
+    return Step(address, b"", f"Send {coins(wei)} coins to the {name}, {address}.", wei=wei)
+
+
+async def refill(client: ChainClient, config: Config) -> Plan:
+    """The owner fills each service up to a week's gas, and the gas account up to the weekly cap, if
+    it has less than half of that."""
+    steps = [_transfer(name, *lack) for name, lack in (await _lacking(client, config)).items()]
+    if cap := config.weekly_cap_wei:
+        address = address_in(keystore_of(config.keys, "gas"))
+        if (held := await client.balance_of(address)) < cap // 2:
+            steps.append(_transfer("gas account", address, cap - held))
     total = coins(sum(step.wei for step in steps))
-    return Plan(steps, [f"Your services get {total} coins from your account."])
+    return Plan(steps, [f"Your services get {total} coins from your account, for a week's gas."])
+
+
+async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[str], None]) -> None:
+    """Fill the services from the gas account, as far as the cap allows. `client` refuses an old
+    head. Raises Unavailable, ChainError, InsufficientFunds or OSError."""
+    if not (cap := config.weekly_cap_wei):
+        return
+    signer = find_signer(str(keystore_of(config.keys, "gas")))
+    for name, (address, wei) in (await _lacking(client, config)).items():
+        refills, nonce, now = await _refills(config, client)
+        # Of two transactions with one nonce, either can be mined.
+        unmined = [one for one in refills if (one.account, one.nonce) == (signer.address, nonce)]
+        mined = [one for one in refills if one not in unmined]
+        wei = min(wei, cap // PORTIONS, cap - _of_last_week(mined, now))
+        if wei <= 0 or await client.nonce_of(signer.address, "pending") > nonce:
+            return
+        noted = _Refill(signer.address, nonce, max([wei, *(one.wei for one in unmined)]), now)
+        write_private(config.data / REFILLS_FILE, json.dumps([*mined, noted]))
+        await asyncio.wait_for(signer.send(client, _transfer(name, address, wei)), _MINING_SECONDS)
+        say(f"The gas account has sent {coins(wei)} coins to the {name}.")
+
+
+async def refilled_wei(config: Config, client: ChainClient) -> int:
+    """What counts against the weekly cap now."""
+    refills, _, now = await _refills(config, client)
+    return _of_last_week(refills, now)
+
+
+async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], int, int]:
+    """All refills, the gas account's next nonce, and the chain's time."""
+    assert config.weekly_cap_wei is not None
+    path, account = config.data / REFILLS_FILE, address_in(keystore_of(config.keys, "gas"))
+    now, nonce = (await client.block()).time, await client.nonce_of(account)
+    refills = [_Refill(*row) for row in read_json(path)] if path.exists() else []
+    noted = max((one.nonce + 1 for one in refills if one.account == account), default=0)
+    if nonce > noted:
+        wei = (nonce - noted) * (config.weekly_cap_wei // PORTIONS)
+        refills.append(_Refill(account, nonce - 1, wei, now))
+        write_private(path, json.dumps(refills))
+    return refills, nonce, now
+
+
+def _of_last_week(refills: Collection[_Refill], now: int) -> int:
+    return sum(one.wei for one in refills if one.at > now - 7 * SECONDS_A_DAY)

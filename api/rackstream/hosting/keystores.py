@@ -15,6 +15,8 @@ from rackstream.kit.cli.accounts import address_in, password_file_of
 from rackstream.types import Address
 
 API_KEY_FILE: Final = "api-key"
+NEXT: Final = "-next"
+REPLACED: Final = "replaced"
 
 _SCRYPT_ROUNDS: Final = 2**10
 """Stretching protects passwords that can be guessed. These have 256 random bits."""
@@ -24,8 +26,8 @@ def keystore_of(folder: Path, name: str) -> Path:
     return folder / f"{name}.json"
 
 
-def ensure_key(folder: Path, name: str) -> Address:
-    """The address of a key, which is created if it is missing. No key is ever replaced."""
+def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
+    """The address of a key. If it is missing, it is created from `secret` or at random."""
     keystore = keystore_of(folder, name)
     if not keystore.exists():
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -33,9 +35,34 @@ def ensure_key(folder: Path, name: str) -> Address:
         password = secrets.token_urlsafe(32)
         # The password comes first: a keystore without it would be lost.
         write_private(password_file_of(keystore), password + "\n")
-        content = Account.encrypt(Account.create().key, password, iterations=_SCRYPT_ROUNDS)
-        write_private(keystore, json.dumps(content))
+        key = secret or Account.create().key
+        write_private(
+            keystore, json.dumps(Account.encrypt(key, password, iterations=_SCRYPT_ROUNDS))
+        )
     return address_in(keystore)
+
+
+def newest_of(folder: Path, name: str) -> Path:
+    """A keystore, or that of its successor, which waits until the chain accepts it."""
+    following = keystore_of(folder, name + NEXT)
+    return following if following.exists() else keystore_of(folder, name)
+
+
+def retire(folder: Path, name: str) -> None:
+    """Move a key into `replaced/`. Its successor, if there is one, takes its place."""
+    keystore, following = keystore_of(folder, name), keystore_of(folder, name + NEXT)
+    if keystore.exists():
+        (folder / REPLACED).mkdir(mode=0o700, exist_ok=True)
+        _move(keystore, keystore_of(folder / REPLACED, f"{name}-{address_in(keystore)}"))
+    if following.exists():
+        _move(following, keystore)
+
+
+def _move(source: Path, target: Path) -> None:
+    """Move a keystore so that it is never without its password."""
+    write_private(password_file_of(target), password_file_of(source).read_text(encoding="utf-8"))
+    source.replace(target)
+    password_file_of(source).unlink()
 
 
 def write_private(path: Path, text: str) -> None:

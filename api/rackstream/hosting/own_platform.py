@@ -7,16 +7,12 @@ from typing import Final
 
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.plan import Plan
-from rackstream.chain.platform import InsufficientFunds
+from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.record import recording, verification
 from rackstream.domain.payments.api_key import ApiKey
-from rackstream.domain.signing.eip712 import reporter_registry_domain
-from rackstream.domain.telemetry.reports import possession_message
 from rackstream.features.payments import plans as payments
 from rackstream.features.platform import rollout
 from rackstream.features.platform.plans import mint
-from rackstream.features.reporters.plans import reporters
-from rackstream.features.reporters.reader import read_operator, read_set
 from rackstream.features.shares import plans as shares
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.features.shares.messages import attestation_terms
@@ -75,7 +71,7 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
 async def _require_gas(run: Run, config: Config) -> None:
     client = run.platform.client
     needs = gas.needed_gas(config.services, deploys=True)
-    needed = sum(needs.values()) * await gas.wei_per_gas(client)
+    needed = sum(needs.values()) * await gas.wei_per_gas(client) + (config.weekly_cap_wei or 0)
     if (held := await client.balance_of(run.address)) < needed:
         raise InsufficientFunds(
             f"{run.address} has {coins(held)} coins on chain {config.chain_id}, and needs"
@@ -85,32 +81,16 @@ async def _require_gas(run: Run, config: Config) -> None:
         )
 
 
-async def start_reporter(run: Run, config: Config) -> None:
-    """Register the machine's reporter, and make it the first set."""
+async def admit_owner(run: Run, wallet: Address) -> None:
+    """Admit a wallet of the owner as an investor, so that it can receive the shares. One that was
+    revoked stays so."""
     platform, owner = run.platform, run.address
-    if (await read_operator(platform, owner)).key is None:
-        key = ensure_key(config.keys, "reporter")
-        registry = platform.contract("ReporterRegistry")
-        domain = reporter_registry_domain(config.chain_id, registry.address)
-        signer = accounts.find_signer(str(keystore_of(config.keys, "reporter")))
-        proof = signer.sign(possession_message(domain, owner, key).typed_data())
-        await _have_dollars(run, await registry.read("MINIMUM_BOND_USD6"))
-        await run.send(await reporters.register(platform, owner, key, proof))
-    known = await read_set(platform)
-    if not known.members:
-        if not known.scheduled:
-            await run.send(await reporters.schedule_set(platform, owner, [owner]))
-        await run.send(await reporters.activate_set(platform, owner))
-
-
-async def admit_owner(run: Run) -> None:
-    """Admit the owner as an investor, so that it can receive the shares."""
-    platform, owner = run.platform, run.address
-    if await platform.identity.can_receive(owner):
+    known = await platform.identity.attestation_of(wallet)
+    if await platform.identity.can_receive(wallet) or (known and not known.expires_at):
         return
-    person = investor_id_of("owner", owner)
+    person = known.investor_id if known else investor_id_of("owner", wallet)
     attestation = await new_attestation(
-        platform, owner, person, _NO_COUNTRY, InvestorClass.PROFESSIONAL, _YEAR_SECONDS
+        platform, wallet, person, _NO_COUNTRY, InvestorClass.PROFESSIONAL, _YEAR_SECONDS
     )
     terms = attestation_terms(attestation)
     await run.send(
@@ -123,15 +103,15 @@ async def make_api_key(run: Run, config: Config) -> None:
     platform, owner, path = run.platform, run.address, config.keys / API_KEY_FILE
     contract = platform.get(InferencePayments)
     key, gateway = ensure_key(config.keys, "session"), ensure_key(config.keys, "gateway")
-    if await _is_revoked(run, key):
+    if await is_revoked(platform, owner, key):
         run.warn(
             f"warning: you revoked the API key in {config.keys}, and it stays revoked. For a new"
-            f" one, delete {API_KEY_FILE} and session.* there, and run `apply` again"
+            " one, run `rackstream key replace api`"
         )
         return
     if not (await contract.channel(owner, key, gateway)).expires_at:
         if not (await contract.account(owner)).balance_usd6:
-            await _have_dollars(run, _TRIAL_USD6)
+            await have_dollars(run, _TRIAL_USD6)
             await run.send(await payments.deposit(platform, owner, _TRIAL_USD6), again=True)
         until = await platform.now() + _YEAR_SECONDS
         await run.send(await payments.authorise(platform, owner, key, gateway, _TRIAL_USD6, until))
@@ -141,17 +121,17 @@ async def make_api_key(run: Run, config: Config) -> None:
         run.say(f"{path} is an API key for {price(_TRIAL_USD6)} in test dollars.")
 
 
-async def _is_revoked(run: Run, key: Address) -> bool:
+async def is_revoked(platform: Platform, owner: Address, key: Address, since: int = 0) -> bool:
     """Only events tell a revoked key from one that was never authorised."""
-    contract, names = run.platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
-    start = run.platform.block_of(contract.ABI)
-    async for event in contract.newest_first(names, from_block=start, first_indexed=run.address):
+    contract, names = platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
+    start = max(platform.block_of(contract.ABI), since)
+    async for event in contract.newest_first(names, from_block=start, first_indexed=owner):
         if event.fields["key"] == key:
             return event.name == "SessionRevoked"
     return False
 
 
-async def _have_dollars(run: Run, usd6: int) -> None:
+async def have_dollars(run: Run, usd6: int) -> None:
     held = await run.platform.stablecoin.balance_of(run.address)
     if held < usd6:
         await run.send(await mint(run.platform, run.address, run.address, usd6 - held))

@@ -1,4 +1,4 @@
-"""The embedded PostgreSQL as a supervised service."""
+"""The embedded PostgreSQL as a supervised service, and the databases in it."""
 
 from __future__ import annotations
 
@@ -9,11 +9,14 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any, LiteralString
 
 import psycopg
 
+from rackstream.domain.signing.codec import address_bytes
 from rackstream.kit.processes import ProcessFailure, Supervisor, signals_deferred
 from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.types import Address
 
 # After a crash the server replays its log first, and waits until its old processes have ended.
 _RECOVERY_SECONDS = 30.0
@@ -88,6 +91,61 @@ class Postgres:
     def url(self, database: str) -> str:
         """The SQLAlchemy URL of a database, which is created if it does not exist."""
         return self._server.url(database)
+
+    @contextmanager
+    def running(self) -> Iterator[Postgres]:
+        """Use the server of `serve`, or else run one during the block."""
+        was_running = (self._data / "postmaster.pid").exists()
+        self.start()
+        try:
+            yield self
+        finally:
+            if not was_running:
+                self.stop()
+
+    def databases(self) -> list[str]:
+        query = "select datname from pg_database where not datistemplate and datname <> 'postgres'"
+        return [name for (name,) in self._execute("postgres", query)]
+
+    def dump(self, database: str, file: Path) -> None:
+        """Write a consistent copy of a database that is in use."""
+        self._run("pg_dump", database, "--format=custom", f"--file={file}")
+
+    def load(self, database: str, file: Path, first_number: int) -> None:
+        """Fill a new database from a dump. Its rows are then numbered from `first_number` on."""
+        self._run("pg_restore", database, "--single-transaction", "--no-owner", str(file))
+        renumber = "select setval(oid, %s, false) from pg_class where relkind = 'S'"
+        self._execute(database, renumber, first_number)
+
+    def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
+        """Let a service use its database after its key was replaced. Unless it `keeps_rows`, it
+        gets an empty one, and the new name of the old one is returned."""
+        if self._execute(database, "select to_regclass('identity')") == [(None,)]:
+            return None
+        own = address_bytes(account)
+        if keeps_rows:
+            self._execute(database, "update identity set account = %s returning 1", own)
+        for (other,) in self._execute(
+            database, "select account from identity where account <> %s", own
+        ):
+            name = f"{database}_{other.hex()}"
+            with self._connect("postgres") as connection:
+                connection.execute(f"alter database {database} rename to {name}".encode())
+            return name
+        return None
+
+    def _connect(self, database: str) -> psycopg.Connection[Any]:
+        return psycopg.connect(self.url(database).replace("+psycopg", ""), autocommit=True)
+
+    def _execute(self, database: str, query: LiteralString, *values: object) -> list[Any]:
+        with self._connect(database) as connection:
+            return connection.execute(query, values).fetchall()
+
+    def _run(self, program: str, database: str, *options: str) -> None:
+        url = self.url(database).replace("+psycopg", "")
+        command = [str(self._server.program(program)), f"--dbname={url}", *options]
+        if (done := subprocess.run(command, capture_output=True, text=True)).returncode:
+            raise ProcessFailure(f"{program} of {database} failed: {done.stderr.strip()}")
 
     def is_alive(self) -> bool:
         if self._pid is None:

@@ -33,6 +33,7 @@ from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls, op
 from rackstream.kit.processes import is_listening
 
 _MANIFEST: Final = "gpus.json"
+_AGENT_PORT: Final = 8_400
 _OWNER: Final = "keys/owner.json"
 
 
@@ -81,24 +82,28 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     ]
     owner = own_account or ensure_key(keys, "owner")
     addresses = {name: ensure_key(keys, name) for name in services if name != "web"}
+    ensure_key(keys, "gas")
     since = epoch_start(epoch_at(chain.now))
     manifest = found.manifest(chain.next_cluster_id, addresses["agent"], since)
     gpu_manifests.write(folder / _MANIFEST, manifest)
     lines = _lines(answers, folder, chain.chain_id, found, servers, services)
+    cap_wei = -(-gas.weekly_cap_gas(services) * chain.wei_per_gas // 10**15) * 10**15
+    lines += ["", "[gas]", line("weeklyCap", coins(cap_wei), "coins that `serve` refills at most")]
     write_private(path, "\n".join(lines) + "\n")
     profile = _add_profile(config.read(path))
 
     listed = counted(len(manifest), "GPU")
-    say(f"Wrote {path.name}, {_MANIFEST} ({listed}) and keys/. Back up keys/.")
+    say(f"Wrote {path.name}, {_MANIFEST} ({listed}) and keys/.")
     for server in servers:
         say(f"{server.software} serves {', '.join(model.name for model in server.models)}.")
     say(f"Other commands now use this chain and account: the profile {profile}.")
-    needs = gas.needed_gas(services, deploys=is_own)
-    total = sum(needs.values()) * chain.wei_per_gas
+    by_purpose = gas.needed_gas(services, deploys=is_own).items()
+    needs = {name: amount * chain.wei_per_gas for name, amount in by_purpose} | {"refills": cap_wei}
+    total = sum(needs.values())
     say(f"\nSend {coins(total * 5 // 4)} coins (ETH) on chain {chain.chain_id} to {owner}.")
     say("It passes the services their part. At today's gas price:")
-    for purpose, amount in needs.items():
-        say(f"  {purpose:18}{coins(amount * chain.wei_per_gas)}")
+    for purpose, wei in needs.items():
+        say(f"  {purpose:18}{coins(wei)}")
     say(f"\nReplace the rough figures in {path.name} with your own. Then: rackstream apply")
 
 
@@ -181,10 +186,9 @@ def _lines(
         lines.append(f"[{name}]")
         if name == "agent":
             lines += [line(key, value) for key, value in found.agent.items()]
-        else:
-            taken.append(_free_port(SERVICES[name].settings.model_fields["port"].default, taken))
-            lines.append(line("port", taken[-1]))
-        lines.append("")
+        first = SERVICES[name].settings.model_fields["port"].default or _AGENT_PORT
+        taken.append(_free_port(first, taken))
+        lines += [line("port", taken[-1]), ""]
     return lines[:-1]
 
 

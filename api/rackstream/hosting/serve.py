@@ -1,75 +1,101 @@
-"""`rackstream serve`: runs the services of `rackstream.toml`, and restarts those that die.
+"""`rackstream serve`: runs the services of `rackstream.toml`, and looks after them.
 
 Each service is the process that `rackstream NAME` starts, with the file's settings as its
-environment variables. They share one PostgreSQL server.
+environment variables. They share one PostgreSQL server. `serve` restarts those that die, prints
+what changes in `status`, refills their gas, rotates their logs, and switches to keys that are due.
 """
 
 from __future__ import annotations
 
+import asyncio
+import fcntl
 import getpass
 import json
 import os
+import re
 import shlex
+import shutil
 import sys
-import time
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Final
 
 import httpx
 
 from rackstream.chain import deployments
-from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable
+from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
-from rackstream.hosting.config import SERVICES, Config, variable_of
+from rackstream.hosting import gas, keystores, programs, status, successors
+from rackstream.hosting.config import Config, read
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
-from rackstream.hosting.postgres import Postgres
-from rackstream.kit.cli.accounts import password_file_of
+from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.processes import (
-    Program,
     Supervisor,
     is_answering,
     require_free,
+    run_stopped_by_signals,
     stopped_by_signals,
 )
+from rackstream.service.preflight.findings import Finding, bad, good
 
-_READY_SECONDS: Final = 120.0
+Say = Callable[[str], None]
+
 _POLL_SECONDS: Final = 1.0
+_STATUS_SECONDS: Final = 10.0
+_CHAIN_SECONDS: Final = 120.0
+_MAX_LOG_BYTES: Final = 10 * 10**6
+
+_ENVIRONMENT: Final = re.compile(
+    r"(?i)PATH|RACKSTREAM_\w+|\w+_proxy|SSL_CERT_\w+|AWS_\w+|\w+_CA_BUNDLE"
+)
+"""The variables that services need."""
 
 
-def serve(config: Config, say: Callable[[str], None]) -> None:
+def serve(config: Config, say: Say) -> None:
     """Run until a signal raises KeyboardInterrupt. Raises ProcessFailure if a service does not
     start or keeps dying."""
-    _require_applied(config)
-    urls = {name: _url(config, name) for name in config.services if name != "agent"}
-    for name in urls:
-        host, port = _setting(config, name, "host"), int(_setting(config, name, "port"))
-        if ":" not in host:
-            remedy = f"stop it, or change port in [{name}] of {config.path.name}"
-            require_free(f"the {name}", port, remedy, host)
-    with stopped_by_signals(), Supervisor(say) as supervisor:
-        config.data.mkdir(mode=0o700, exist_ok=True)
-        postgres = Postgres(config.data / "postgres")
-        local = [name for name in urls if not _setting(config, name, "database_url")]
-        if local:
-            supervisor.start(postgres)
-        programs = [
-            _program(config, name, urls, postgres.url(name) if name in local else None)
-            for name in config.services
-        ]
-        supervisor.start_together(programs)
-        for name in config.services:
-            say(f"{name:10}{urls.get(name, 'is measuring')}")
-        say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
-        _watch(config, supervisor, urls, say)
+    with stopped_by_signals():
+        while True:
+            _require_applied(config)
+            with _locked(config, "serve.lock", waits=False):
+                with Supervisor(say) as supervisor:
+                    _start(config, supervisor, say)
+                    due = run_stopped_by_signals(_look_after(config, supervisor, say))
+                for name in due:
+                    keystores.retire(config.keys, name)
+                    say(f"The {name} uses its new key from now on.")
+            with _locked(config, "pause.lock"):
+                config = read(config.path)
+
+
+@contextmanager
+def paused(config: Config) -> Iterator[None]:
+    """Have `serve` stop its services during the block. It then reads the folder again."""
+    with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
+        yield
+
+
+@contextmanager
+def _locked(config: Config, name: str, *, waits: bool = True) -> Iterator[None]:
+    config.data.mkdir(mode=0o700, exist_ok=True)
+    with (config.data / name).open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX if waits else fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise ConfigurationError(f"another command uses {config.data}: wait for it") from None
+        yield
 
 
 def systemd_unit(config: Config) -> str:
     """A unit that runs `serve` as this user. systemd signals only the supervisor, which stops its
-    services in order."""
+    services in order. The shell's variables can be secret, so they go into a private file."""
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)
+    if not (file := config.path.with_name("rackstream.env")).exists():
+        needed = sorted(filter(_ENVIRONMENT.fullmatch, os.environ))
+        lines = (f"{name}={json.dumps(os.environ[name], ensure_ascii=False)}\n" for name in needed)
+        keystores.write_private(file, "".join(lines))
     return f"""\
 [Unit]
 Description=Rackstream
@@ -78,6 +104,7 @@ After=network-online.target
 
 [Service]
 User={getpass.getuser()}
+EnvironmentFile={str(file).replace("%", "%%")}
 ExecStart={command.replace("%", "%%").replace("$", "$$")}
 Restart=on-failure
 RestartSec=30
@@ -89,34 +116,135 @@ WantedBy=multi-user.target"""
 
 def _require_applied(config: Config) -> None:
     needed = [deployments.path_of(config.records, config.chain_id)]
+    needed += [keystore_of(config.keys, name) for name in config.signers]
     for path in [*needed, config.fleet] if "gateway" in config.services else needed:
         if not path.exists():
             raise ConfigurationError(f"there is no {path} yet: run `rackstream apply` first")
 
 
-def _watch(
-    config: Config, supervisor: Supervisor, urls: Mapping[str, str], say: Callable[[str], None]
-) -> None:
-    """Reporter and gateway see a new cluster only once its blocks are confirmed."""
-    needs_manifest, is_starting, refusal = "reporter" in urls, "gateway" in urls, ""
+def _start(config: Config, supervisor: Supervisor, say: Say) -> None:
+    urls, local = programs.urls_of(config), programs.embedded(config)
+    for name in urls:
+        host, port = (programs.setting_of(config, name, one) for one in ("host", "port"))
+        if ":" not in host:
+            remedy = f"stop it, or change port in [{name}] of {config.path.name}"
+            require_free(f"the {name}", int(port), remedy, host)
+    postgres = programs.postgres_of(config)
+    if local:
+        supervisor.start(postgres)
+    for name in config.services.keys() - {"web"}:
+        account, folder = address_in(keystore_of(config.keys, name)), config.data / name
+        # Vouchers and samples are bound to their key.
+        if name in local and (
+            old := postgres.hand_over(name, account, keeps_rows=name != "gateway")
+        ):
+            say(f"The gateway has a new key. The old one's receipts stay in the database {old}.")
+        owner = folder / "account"
+        if owner.exists() and (earlier := owner.read_text(encoding="utf-8")) != account:
+            folder.rename(folder.with_name(f"{name}-{earlier}"))
+        if not owner.exists():
+            folder.mkdir(exist_ok=True)
+            keystores.write_private(owner, account)
+    supervisor.start_together(
+        [
+            programs.program_of(config, name, postgres.url(name) if name in local else None)
+            for name in config.services
+        ]
+    )
+    for name in config.services:
+        say(f"{name:10}{urls.get(name, 'is measuring')}")
+    say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
+
+
+async def _look_after(config: Config, supervisor: Supervisor, say: Say) -> list[str]:
+    """Run until the services must stop. Returns the names of the keys whose successors are due."""
+    platform, has_changed = status.platform_of(config), asyncio.Event()
+    remedies: dict[str, set[str]] = {}
+
+    def tell(findings: list[Finding]) -> None:
+        """Print the findings of each subject whose problems have changed."""
+        for subject in dict.fromkeys(finding.subject for finding in findings):
+            own = [finding for finding in findings if finding.subject == subject]
+            now = {finding.remedy for finding in own if finding.remedy}
+            if now != remedies.get(subject, set()):
+                remedies[subject] = now
+                say("\n".join(map(str, own)))
+                has_changed.set()
+
+    async def watch_machine() -> None:
+        while True:
+            await asyncio.sleep(_STATUS_SECONDS)
+            _rotate_logs(config)
+            tell(await status.of_machine(config, is_thorough=False))
+
+    async def watch_chain() -> list[str]:
+        while True:
+            refill = good("refill", "works")
+            try:
+                await gas.refill_by_itself(config, platform.client, say)
+            except (RackstreamError, OSError) as error:
+                refill = bad("refill", f"failed: {error}", "`rackstream status` shows why")
+            with suppress(RackstreamError, OSError):
+                if due := await successors.find_due(config, platform):
+                    return due
+            tell([*await status.of_chain(config, platform), refill])
+            has_changed.clear()
+            is_waiting = refill.remedy or any(config.keys.glob(f"*{keystores.NEXT}.json"))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
+
+    watching = [watch_chain(), watch_machine(), _watch(config, supervisor, say)]
+    tasks = [asyncio.ensure_future(one) for one in watching]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return done.pop().result() or []
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+        await platform.client.close()
+
+
+def _rotate_logs(config: Config) -> None:
+    """Keep one earlier part of each log. The services append, so it is truncated in place."""
+    for log in [*config.data.glob("logs/*.log"), *config.data.glob("postgres/log")]:
+        if log.stat().st_size > _MAX_LOG_BYTES:
+            # On a full disk, the old lines are dropped.
+            with suppress(OSError):
+                shutil.copyfile(log, config.data / "logs" / f"{log.name}.1")
+            os.truncate(log, 0)
+
+
+async def _watch(config: Config, supervisor: Supervisor, say: Say) -> None:
+    """Return when a command asks for a pause. Reporter and gateway see a new cluster only once its
+    blocks are confirmed."""
+    urls = programs.urls_of(config)
+    submitted, is_starting, refusal = None, "gateway" in urls, ""
     while True:
         supervisor.check()
-        if needs_manifest:
+        try:
+            with _locked(config, "pause.lock", waits=False):
+                pass
+        except ConfigurationError:
+            say("The services stop until another command has finished.")
+            return
+        if "reporter" in urls and submitted != (version := config.manifest.stat().st_mtime_ns):
             try:
-                gpu_manifests.submit(urls["reporter"], config.gpus, patience_seconds=0)
-                needs_manifest = False
+                gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
+                await asyncio.to_thread(gpu_manifests.submit, urls["reporter"], gpus, 0)
+                submitted = version
                 say("The reporter has the list of GPUs.")
             except PeerUnavailable:
                 pass
             except InvalidInput as error:
                 if error.message != refusal:
                     say(refusal := error.message)
-        if is_starting and is_answering(f"{urls['gateway']}/readyz"):
+        if is_starting and await asyncio.to_thread(is_answering, f"{urls['gateway']}/readyz"):
             is_starting = False
             say(f"The gateway is selling at {urls['gateway']}/v1.")
             if request := _first_request(config, urls["gateway"]):
                 say(f"Buy an answer:\n\n{request}\n")
-        time.sleep(_POLL_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 def _first_request(config: Config, gateway: str) -> str | None:
@@ -136,70 +264,3 @@ def _first_request(config: Config, gateway: str) -> str | None:
         f'  -H "Authorization: Bearer $(cat {shlex.quote(str(key_file))})" \\\n'
         f"  -d {shlex.quote(body)}"
     )
-
-
-def _program(
-    config: Config, name: str, urls: Mapping[str, str], database_url: str | None
-) -> Program:
-    settings = {**_derived(config, name, urls), **config.services[name]}
-    if database_url is not None:
-        settings["database_url"] = database_url
-    variables = {variable_of(name, setting): value for setting, value in settings.items()}
-    return Program(
-        name,
-        [sys.executable, "-m", f"rackstream.{SERVICES[name].module}"],
-        # A service's own variable outranks the file, so that secrets can stay out of it.
-        {**variables, **os.environ},
-        config.data / "logs" / f"{name}.log",
-        partial(is_answering, f"{urls[name]}/livez") if name in urls else lambda: True,
-        _READY_SECONDS,
-        config.path.parent,
-    )
-
-
-def _derived(config: Config, name: str, urls: Mapping[str, str]) -> dict[str, str]:
-    """The settings that follow from the rest of the file, if the service has them."""
-    keystore = keystore_of(config.keys, name)
-    record = deployments.load(config.records, config.chain_id)
-    own_reporter = [urls["reporter"]] if "reporter" in urls else []
-    settings = {
-        "chain_id": str(config.chain_id),
-        "rpc_urls": config.rpc_url,
-        "deployments_dir": str(config.records),
-        "oracle": str(record.address_of("MetricsOracle")),
-        "cluster_id": str(config.gpus.cluster_id),
-        "reporters": ",".join([*own_reporter, *config.reporters]),
-        "keystore": str(keystore),
-        "keystore_password_file": str(password_file_of(keystore)),
-        "data_dir": str(config.data / name),
-        "fleet": str(config.fleet),
-    }
-    if name == "gateway" and "web" in urls:
-        settings["cors_origins"] = urls["web"]
-    if name == "web" and "gateway" in urls:
-        settings["gateway_url"] = urls["gateway"]
-    if name == "keeper" and config.platform is None:
-        settings["turn_s"] = "0"
-    if config.services[name].get("source") == "self-made":
-        settings |= {
-            "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),
-            "silent_until_ms": str(int(time.time() * 1_000)),
-            "loop": "true",
-            "idle_watts": str(config.cluster.spec["gpuIdlePowerWatts"]),
-            "peak_watts": str(config.cluster.spec["gpuMaxPowerWatts"]),
-        }
-    known = SERVICES[name].settings.model_fields
-    return {setting: value for setting, value in settings.items() if setting in known}
-
-
-def _setting(config: Config, name: str, setting: str) -> str:
-    """A setting as the service will see it; empty if it has no value."""
-    default = SERVICES[name].settings.model_fields[setting].default
-    stated = config.services[name].get(setting, "" if default is None else str(default))
-    return os.environ.get(variable_of(name, setting), stated)
-
-
-def _url(config: Config, name: str) -> str:
-    host = _setting(config, name, "host")
-    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104
-    return f"http://{f'[{host}]' if ':' in host else host}:{_setting(config, name, 'port')}"

@@ -74,6 +74,7 @@ class ChainIndex:
         self._on_failure = on_failure
         self._wake = asyncio.Event()
         self.metrics = IndexMetrics()
+        self.metrics.watch_chain(client)
         self._store = ChainIndexStore(self._database)
         self._comparison = IndexComparison(client, self._store, self.metrics)
         self._indexer = ChainIndexer(
@@ -113,9 +114,9 @@ class ChainIndex:
                         found = await self.queries.clusters_of(account, block.number)
                         self._is_prompt = True
                         return found
+                    self._wake.set()
                     if not self._is_prompt:
                         return None
-                    self._wake.set()
                     await asyncio.sleep(_RETRY_SECONDS)
         except (TimeoutError, StoreUnavailable):
             self._is_prompt = False
@@ -176,7 +177,7 @@ class ChainIndex:
 
     async def _compare(self) -> None:
         while True:
-            await asyncio.sleep(60 / ACCOUNTS_PER_MINUTE)
+            await asyncio.sleep(self._client.pace(60 / ACCOUNTS_PER_MINUTE, 120))
             if self._indexer.behind_blocks <= _STATE_BLOCKS:
                 await self._comparison.compare_next()
 

@@ -99,7 +99,10 @@ class IndexComparison:
         if reported.earned != indexed.earned:
             # While Anvil mines a block, it answers for the one before with the new block's time.
             reported = await self._reported(account, addresses, position.number)
-        if await self._store.position() != position:
+        is_replaced = indexed != reported and (
+            (await self._client.block(position.number)).hash != position.hash
+        )
+        if is_replaced or await self._store.position() != position:
             # The account may have changed in between; it will be compared again.
             self._recent.append(account)
             return True

@@ -5,16 +5,27 @@
 3. Work until SIGTERM or SIGINT.
 
 Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+
+`rackstream keeper check` lists what would prevent a start, and exits with 1 if there is anything.
 """
 
 from __future__ import annotations
 
+import asyncio
 import sys
+from collections.abc import AsyncIterator
 from contextlib import closing
+from functools import partial
+
+import httpx
 
 from rackstream.chain import deployments
+from rackstream.chain.platform import Platform
 from rackstream.keeper.app import create_app
 from rackstream.keeper.keeper import Keeper
+from rackstream.keeper.planned_gas import planned_day
+from rackstream.service.preflight import chain, host
+from rackstream.service.preflight.findings import Finding, report, run_steps
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -24,10 +35,33 @@ from rackstream.store.embedded import database_of
 
 def main() -> int:
     parser = service_parser("keeper", KeeperSettings)
-    parser.parse_args()
+    parser.add_argument("command", nargs="?", choices=["check"], help="list problems, and exit")
+    is_check = parser.parse_args().command == "check"
     settings = load_settings(parser, KeeperSettings)
     request_log.configure(settings.log_level)
-    return exit_status(lambda: _serve(settings))
+    return exit_status(
+        lambda: asyncio.run(report(_examine(settings))) if is_check else _serve(settings)
+    )
+
+
+async def _examine(settings: KeeperSettings) -> AsyncIterator[Finding]:
+    account = settings.signer(settings.chain_id).address
+    deployment = deployments.load(settings.deployments_dir, settings.chain_id)
+    client = chain.connect(settings, deployment)
+    async with httpx.AsyncClient() as http:
+        is_running, port = await host.port(http, settings, account, "keeper")
+        yield port
+        plan = partial(planned_day, Platform(client, deployment).registry, settings.interval_s)
+        contract = deployment.contracts["Waterfall"]
+        for findings in (
+            chain.nodes(client, settings.prefix),
+            chain.deployed(client, deployment),
+            run_steps({"balance": lambda: host.balance(settings, client, account, plan)}),
+            host.database(settings, client, account, contract, "keeper", is_running=is_running),
+        ):
+            async for finding in findings:
+                yield finding
+    await client.close()
 
 
 def _serve(settings: KeeperSettings) -> int:

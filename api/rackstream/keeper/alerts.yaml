@@ -116,3 +116,17 @@ groups:
         annotations:
           summary: A keeper's coins last for less than three days
           runbook: api/rackstream/keeper/README.md#rackstreamkeeperbalancelow
+      - alert: RackstreamKeeperDown
+        expr: up{job="rackstream-keeper"} == 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: A keeper does not respond
+          runbook: api/rackstream/keeper/README.md#rackstreamkeeperdown
+      - alert: RackstreamKeeperNotReady
+        expr: rackstream_keeper_failing == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: A keeper runs but cannot work
+          runbook: api/rackstream/keeper/README.md#rackstreamkeepernotready

@@ -40,7 +40,7 @@ operations.get("/livez", summary="Whether the process lives")(get_livez)
 
 @operations.get("/readyz", summary="Whether the keeper can work", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
-    """200 if database and chain answer and the account can pay; else 503 with the reasons.
+    """200 if database, chain and disk work and the account can pay; else 503 with the reasons.
 
     `warnings` are about loans, consents and leases, and do not keep the keeper from working.
     """

@@ -26,11 +26,12 @@ from rackstream.chain.platform import Platform
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import ChainError, NotStarted, RackstreamError, StoreUnavailable, Unavailable
+from rackstream.errors import ChainError, NotStarted, Unavailable
 from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
+from rackstream.service.health import common_failures, watch_health
 from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.sender import Call, Sender
@@ -80,7 +81,10 @@ class Keeper:
         self.address = signer.address
         self.metrics = Metrics()
         self._client = client = ChainClient(
-            *settings.rpc_urls, chain_id=deployment.chain_id, origin=deployment.origin
+            *settings.rpc_urls,
+            chain_id=deployment.chain_id,
+            origin=deployment.origin,
+            is_following=True,
         )
         self._database = Database(database_url)
         self._transactions = TransactionStore(self._database)
@@ -97,7 +101,9 @@ class Keeper:
             store=self._transactions,
             metrics=self.metrics,
             max_fee_per_gas=settings.max_fee_per_gas,
+            on_unpaid=lambda: self._balance.is_doubted.set(),
         )
+        self.metrics.watch_chain(client)
         self._balance = BalanceForecaster(
             client=client,
             account=self.address,
@@ -122,6 +128,7 @@ class Keeper:
                     "tasks": self._run,
                     # Apart from the tasks: income is distributed even if these are delayed.
                     **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
+                    "health": lambda: watch_health(self.failures, self.metrics),
                     "nodes": lambda: watch_nodes(self._client),
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
                 },
@@ -137,17 +144,8 @@ class Keeper:
         """Return the problems that prevent the keeper from working now, by subject."""
         if not self._is_started:
             return {"start": NotStarted("not connected yet").message}
-        found = {}
-        try:
-            await self._database.ping()
-        except StoreUnavailable as error:
-            found["database"] = error.message
-        try:
-            if await self._client.balance_of(self.address) == 0:
-                found["balance"] = f"{self.address} cannot pay for transactions"
-        except RackstreamError as error:
-            found["chain"] = error.message
-        return found
+        folder = self._settings.data_dir
+        return await common_failures(self._client, self._database, self._balance, folder)
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -170,7 +168,10 @@ class Keeper:
             except (Unavailable, ChainError) as error:
                 _log.warning("waiting for the chain", reason=error.message)
                 is_sending = False
-            await asyncio.sleep(_FOLLOW_SECONDS if is_sending else self._settings.poll_seconds)
+            pause = (
+                self._client.pace(_FOLLOW_SECONDS, 5) if is_sending else self._settings.poll_seconds
+            )
+            await asyncio.sleep(pause)
 
     async def _search(self, loop: str) -> None:
         finders = [finder for finder in self._finders if loop == finder.LOOP]

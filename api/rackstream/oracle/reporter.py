@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -63,6 +63,7 @@ from rackstream.oracle.samples.proof_exchange import ProofExchange, known_roster
 from rackstream.oracle.samples.shard_closer import ShardCloser
 from rackstream.oracle.samples.sharded_evidence import ShardedEvidence
 from rackstream.oracle.samples.workers import Workers
+from rackstream.service.health import common_failures, watch_health
 from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
 from rackstream.service.transactions.balance import BalanceForecaster, watch_balance
 from rackstream.service.transactions.sender import Sender
@@ -118,6 +119,7 @@ class Reporter:
             chain_id=chain_id,
             origin=deployment.origin,
             on_switch=self._switched,
+            is_following=True,
         )
         self._watch = watch = ChainWatch(
             self._client,
@@ -248,6 +250,7 @@ class Reporter:
                 store=transactions,
                 metrics=self.metrics,
                 max_fee_per_gas=settings.max_fee_per_gas,
+                on_unpaid=lambda: self._balance.is_doubted.set(),
             ),
             finalizer=Finalizer(account=signer.address, watch=watch, clock=clock, store=reports),
             confirmations=settings.depth,
@@ -347,7 +350,6 @@ class Reporter:
             watch=watch,
             clock=clock,
             reports=reports,
-            health=self.health,
             metrics=self.metrics,
         )
         self._balance = BalanceForecaster(
@@ -363,6 +365,7 @@ class Reporter:
         self.ingest.on_accepted(self._proposer.wake)
         for wake in (self._proposer.wake, self._transmitter.on_block, self._report_indexer.wake):
             watch.on_block(wake)
+        self.metrics.watch_chain(self._client)
         self.metrics.max_fee.set(settings.max_fee_per_gas)
         self.metrics.expect_peers(self._peers, REASONS | {PeerUnavailable.code, BadSignature.code})
         watch.on_block(lambda: self.metrics.block.set(watch.snapshot.block.number))
@@ -370,7 +373,7 @@ class Reporter:
 
     async def run(self) -> None:
         """Run until cancelled. Raises as `run_service`."""
-        poll = self._settings.poll_seconds
+        poll = self._settings.poll_ms / 1_000
         try:
             await run_service(
                 start=self._start,
@@ -379,17 +382,18 @@ class Reporter:
                 loops={
                     "nodes": lambda: watch_nodes(self._client, self._export_nodes),
                     "signers": self._check_signers,
-                    "watch": lambda: self._watch.run(poll),
+                    "watch": lambda: self._watch.run(self._settings.poll_seconds),
                     "agree": lambda: self._proposer.run(poll),
                     "close": self._preparation.close,
                     "fold": self._preparation.fold,
                     "archive": lambda: self._archivist.run(poll),
-                    "transmit": lambda: self._transmitter.run(poll),
+                    "transmit": lambda: self._transmitter.run(self._client.pace(poll, 4)),
                     "follow": self._report_indexer.run,
                     "vigil": self.equivocation_detector.run,
                     "rules": self._rules_watch.run,
                     "manifests": self._manifest_exchange.run,
                     "leases": self.lease_statements.run,
+                    "health": lambda: watch_health(self._failures, self.metrics),
                     "gauges": self._gauges.run,
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
                 },
@@ -414,31 +418,28 @@ class Reporter:
 
     async def health(self) -> Health:
         """Whether the reporter can work now, and what prevents it."""
-        database = self._start_failure
+        failures = {"database": self._start_failure.message} if self._start_failure else {}
         if self._is_started:
-            try:
-                await self._database.ping()
-            except StoreUnavailable as error:
-                database = error
-        failure = self._watch.failure
-        signer = self._signer_failure()
+            folder = self._settings.data_dir
+            failures = await common_failures(self._client, self._database, self._balance, folder)
+        if signer := self._signer_failure():
+            failures["signer"] = signer
         try:
             snapshot = self._watch.snapshot
         except Unavailable as error:
-            return Health(database.message if database else None, error.message, None, signer)
+            return Health(failures | {"chain": error.message})
+        if self._watch.failure is not None:
+            failures["chain"] = self._watch.failure.message
         now = self._clock.now()
-        lag = snapshot.block.time - now
-        health = Health(
-            database.message if database else None,
-            failure.message if failure else None,
-            f"{lag} seconds behind the newest block" if lag > MAX_CLOCK_LAG_SECONDS else None,
-            signer,
-            self.address in snapshot.reporters,
-            snapshot.block.number,
-            now,
-        )
-        self.metrics.ready.set(health.is_ready)
-        return health
+        if (lag := snapshot.block.time - now) > MAX_CLOCK_LAG_SECONDS:
+            failures["clock"] = f"{lag} seconds behind the newest block"
+        if not (is_registered := self.address in snapshot.reporters):
+            failures["registered"] = f"{self.address} is not in the set of reporters"
+        self.metrics.ready.set(not failures)
+        return Health(failures, is_registered, snapshot.block.number, now)
+
+    async def _failures(self) -> Mapping[str, str]:
+        return (await self.health()).failures
 
     def _current_peers(self) -> Sequence[Peer]:
         """The peers that are in the set of reporters now."""
@@ -457,6 +458,11 @@ class Reporter:
         await self.report_signer.restore_closed(
             snapshot.reporter_set_id, dict(snapshot.next_epochs)
         )
+        is_outdated = await self._transmitter.has_forgotten(oracle.block)
+        if is_outdated:
+            _log.warning("the database is older than this reporter's transactions on chain")
+        if at := self._clock.now() if is_outdated else self._settings.restored_at:
+            self.report_signer.abstain(at, len(snapshot.reporters))
         self._start_failure = None
         self._is_started = True
         _log.info(

@@ -40,7 +40,7 @@ class IngestWorker:
         chain_id = deployment.chain_id
         self._oracle = deployment.record_of("MetricsOracle")
         self._client = client = ChainClient(
-            *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin
+            *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin, is_following=True
         )
         self._watch = watch = ChainWatch(
             client,

@@ -129,7 +129,9 @@ async def watch_nodes(
         if then is not None:
             with suppress(RackstreamError):
                 await then()
-        await asyncio.sleep(_NODES_SECONDS)
+        await asyncio.sleep(
+            client.pace(_NODES_SECONDS, _NODES_SECONDS if client.nodes[1:] else 120)
+        )
 
 
 async def retry_start(

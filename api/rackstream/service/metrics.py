@@ -4,12 +4,31 @@ from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Summary, generate_latest
+from prometheus_client.core import CounterMetricFamily
+
+from rackstream.chain.providers import Providers
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+
+
+@dataclass(frozen=True)
+class _Requests:
+    """Collects the nodes' own counts when the metrics are read."""
+
+    name: str
+    providers: Providers
+
+    def collect(self) -> Iterator[CounterMetricFamily]:
+        family = CounterMetricFamily(self.name, "Requests to nodes.", labels=["node", "method"])
+        for number, node in enumerate(self.providers.nodes, start=1):
+            for method, count in node.requests.items():
+                family.add_metric([str(number), method], count)
+        yield family
 
 
 class ServiceMetrics:
@@ -17,6 +36,7 @@ class ServiceMetrics:
 
     def __init__(self, prefix: str) -> None:
         self.registry = CollectorRegistry()
+        self._prefix = prefix
         self._crashes = self._counter(
             f"{prefix}_loop_crashes_total", "Loops that crashed and were restarted.", "loop"
         )
@@ -24,6 +44,12 @@ class ServiceMetrics:
     def text(self) -> bytes:
         """Render all metrics in Prometheus' text format."""
         return generate_latest(self.registry)
+
+    def watch_chain(self, providers: Providers) -> None:
+        """Export the number of requests to the nodes, and the age of their newest block."""
+        self.registry.register(_Requests(f"{self._prefix}_rpc_requests", providers))
+        age = self._gauge(f"{self._prefix}_head_age_seconds", "Age of the newest block seen.")
+        age.set_function(lambda: providers.head_age_seconds)
 
     def expect_loop(self, name: str) -> None:
         """Start the count of this loop's crashes at 0."""
@@ -64,6 +90,15 @@ class SendingMetrics(ServiceMetrics, ABC):
         )
         # Unknown until the first forecast. 0 would raise an alert.
         self._balance_days.set(math.nan)
+        self._failing = self._gauge(f"{prefix}_failing", "1 if a check of /readyz fails.", "check")
+        self._checks = {"balance", "chain", "database", "disk"}
+        self.failing(())
+
+    def failing(self, checks: Collection[str]) -> None:
+        """Record the checks that fail now."""
+        self._checks.update(checks)
+        for check in self._checks:
+            self._failing.labels(check).set(check in checks)
 
     def transaction(self, event: str) -> None:
         """Count a transaction that was signed, sent or replaced, or whose outcome became known."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, ClassVar, Final, TypeVar
 
 from pydantic import (
     AfterValidator,
@@ -205,7 +205,11 @@ class ServiceSettings(FollowerSettings, KeySettings):
     """
 
     poll_ms: int = Field(500, ge=10, le=60_000)
-    """Milliseconds between two requests for new blocks: about a tenth of the chain's block time."""
+    """Milliseconds between two requests for new blocks. Unless this is set, it is some seconds on a
+    public chain, whose providers bill each request.
+    """
+
+    PUBLIC_POLL_MS: ClassVar[int] = 15_000
 
     max_fee_gwei: int = Field(200, ge=1, le=100_000)
     """Highest fee offered per gas, in gwei. While the chain asks for more, transactions wait."""
@@ -220,7 +224,8 @@ class ServiceSettings(FollowerSettings, KeySettings):
 
     @property
     def poll_seconds(self) -> float:
-        return self.poll_ms / 1_000
+        is_given = self.chain_id == LOCAL_CHAIN_ID or "poll_ms" in self.model_fields_set
+        return (self.poll_ms if is_given else self.PUBLIC_POLL_MS) / 1_000
 
 
 class FinalitySettings(FollowerSettings):

@@ -29,6 +29,8 @@ class GatewaySettings(BookkeepingSettings):
 
     model_config = variables("RACKSTREAM_GATEWAY_")
 
+    PUBLIC_POLL_MS = 5_000
+
     fleet: Path
     """File with prices and model servers, written by `rackstream model quote`. Changes apply
     without a restart.

@@ -26,7 +26,10 @@ class KeeperSettings(ServiceSettings):
     """Port to listen on; 0 takes a free one and logs it."""
 
     poll_ms: int = Field(30_000, ge=10, le=3_600_000)
-    """Milliseconds between two checks for due transactions."""
+    """Milliseconds between two checks for due transactions. Unless this is set, it is 90,000 on a
+    public chain."""
+
+    PUBLIC_POLL_MS = 90_000
 
     interval_s: int = Field(3_600, ge=0, le=86_400)
     """Minimum seconds between two distributions of a cluster's income, including those of

@@ -88,6 +88,11 @@ class OracleSettings(ArchiveSettings, BookkeepingSettings):
     disputed or have unsettled leases stay. Default: keep all, because the audit needs them.
     """
 
+    restored_at: int = Field(0, ge=0)
+    """Unix second at which the database was restored from a backup. The reporter then does not
+    contradict what it may have signed until then.
+    """
+
     def rule_schedule(self, recorded: Mapping[int, Epoch]) -> RuleSchedule:
         """Return the schedule of rule versions, given the one in the deployment record. Raises
         ConfigurationError.

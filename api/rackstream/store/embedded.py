@@ -112,6 +112,10 @@ class EmbeddedPostgres:
                 connection.execute(f'create database "{database}" template "{template}"')
         return str(server.get_uri(database, driver="psycopg"))
 
+    def program(self, name: str) -> Path:
+        """One of the server's programs, such as pg_dump."""
+        return Path(self._running().bin_path, name)
+
     def stop_flushing(self) -> None:
         """Turn `fsync` off for good, for data that need not survive a crash of the machine."""
         with psycopg.connect(self._running().get_uri("postgres"), autocommit=True) as connection:

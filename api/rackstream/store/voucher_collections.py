@@ -8,6 +8,7 @@ from functools import cache
 from typing import Any
 
 from sqlalchemy import Row, Select, func, insert, select, text, update
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import address_bytes, to_address
@@ -20,6 +21,21 @@ Place = tuple[Address, Address, Work]
 """A payer, its key, and the work that was charged."""
 
 _OPEN = select(collections).where(collections.c.collected_usd6.is_(None))
+
+_DUE = (
+    "select coalesce(sum(charged_usd6 - coalesce(collected_usd6, 0)), 0) from charges"
+    " left join collected using (payer, key, cluster_id, model_id)"
+)
+
+# The newest receipts stay, as far as the channel's dues cover them.
+_WRITE_OFF = text(
+    "with lost as (insert into collections (root, calldata, content, leaf_count, formed_at_ms,"  # noqa: S608
+    " collected_usd6) values ('', '', '[]', 0, :at_ms, 0) returning id),"
+    " waiting as (select id, sum(charge_usd6) over (order by position desc) as total from receipts"
+    " where payer = :payer and key = :key and collection_id is null and not is_open)"
+    " update receipts set collection_id = (select id from lost) where id in"
+    f" (select id from waiting where total > ({_DUE} where payer = :payer and key = :key))"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +78,11 @@ class Collection:
     collected_usd6: int | None = None
     tx_hash: Digest | None = None
     block_number: int | None = None
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it stands for a batch of which only the chain knows (`write_off`)."""
+        return not self.root
 
 
 class CollectionStore:
@@ -157,23 +178,24 @@ class CollectionStore:
                     block_number=block_number,
                 )
             )
-            if amounts:
-                await connection.execute(
-                    text(
-                        "insert into collected (payer, key, cluster_id, model_id, collected_usd6)"
-                        " select * from unnest(cast(:payers as bytea[]), cast(:keys as bytea[]),"
-                        " cast(:clusters as bigint[]), cast(:models as bytea[]),"
-                        " cast(:amounts as bigint[]))"
-                        " on conflict (payer, key, cluster_id, model_id) do update set"
-                        " collected_usd6 = collected.collected_usd6 + excluded.collected_usd6"
-                    ),
-                    {
-                        **_pairs([(payer, key) for payer, key, _ in amounts]),
-                        "clusters": [int(work.cluster_id) for _, _, work in amounts],
-                        "models": [work.model_id for _, _, work in amounts],
-                        "amounts": list(amounts.values()),
-                    },
-                )
+            await _add_collected(connection, amounts)
+
+    async def write_off(self, dues: Sequence[Due], usd6: int, at_ms: int) -> None:
+        """Record that this much of one channel's dues was collected by a batch that is lost, as
+        after a restore. The receipts that the rest does not cover go into no further batch.
+        """
+        amounts, left = {}, usd6
+        for due in dues:
+            amounts[due.payer, due.key, due.work] = amount = min(due.due_usd6, left)
+            left -= amount
+        values = {"payer": address_bytes(dues[0].payer), "key": address_bytes(dues[0].key)}
+        async with self._database.writing() as connection:
+            await _add_collected(connection, amounts)
+            await connection.execute(_WRITE_OFF, values | {"at_ms": at_ms})
+
+    async def due_usd6(self) -> int:
+        """The sum of all uncollected charges."""
+        return int((await self._database.read(text(_DUE))).scalar_one())
 
     async def give_up(self, collection: Collection) -> None:
         """Close a batch that can never be collected; its receipts go to a later one."""
@@ -199,6 +221,26 @@ class CollectionStore:
             select(receipts.c.hash).where(receipts.c.collection_id == collection_id)
         )
         return record_of(Collection, row), [Digest(one.hash) for one in hashes]
+
+
+async def _add_collected(connection: AsyncConnection, amounts: Mapping[Place, int]) -> None:
+    if amounts:
+        await connection.execute(
+            text(
+                "insert into collected (payer, key, cluster_id, model_id, collected_usd6)"
+                " select * from unnest(cast(:payers as bytea[]), cast(:keys as bytea[]),"
+                " cast(:clusters as bigint[]), cast(:models as bytea[]),"
+                " cast(:amounts as bigint[]))"
+                " on conflict (payer, key, cluster_id, model_id) do update set"
+                " collected_usd6 = collected.collected_usd6 + excluded.collected_usd6"
+            ),
+            {
+                **_pairs([(payer, key) for payer, key, _ in amounts]),
+                "clusters": [int(work.cluster_id) for _, _, work in amounts],
+                "models": [work.model_id for _, _, work in amounts],
+                "amounts": list(amounts.values()),
+            },
+        )
 
 
 @cache

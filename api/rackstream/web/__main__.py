@@ -35,7 +35,10 @@ def main() -> int:
 def _serve(settings: WebSettings) -> int:
     def create(on_failure: OnFailure) -> FastAPI:
         client = BatchingClient(
-            *settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin
+            *settings.rpc_urls,
+            chain_id=settings.chain_id,
+            origin=deployment.origin,
+            is_following=True,
         )
         return create_app(
             client,
@@ -77,7 +80,7 @@ def _index(settings: WebSettings, client: ChainClient, on_failure: OnFailure) ->
         client,
         lambda: deployments.load(settings.deployments_dir, settings.chain_id),
         depth=settings.depth,
-        poll_seconds=max(settings.cache_ms / 1_000, 0.1),
+        poll_seconds=client.pace(max(settings.cache_ms / 1_000, 0.1), 60),
         on_failure=on_failure,
     )
 

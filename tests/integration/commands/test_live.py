@@ -37,7 +37,7 @@ METRICS = 'DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a"} 5\nDCGM_FI_DEV_POWER_USAGE
 
 PAGE = (ROOT / "docs" / "live.md").read_text()
 COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)).replace("\\\n", "").splitlines()
-INSTALL, INIT, APPLY, SERVE, JOIN, SYSTEMD = COMMANDS
+INSTALL, INIT, APPLY, SERVE, JOIN, SYSTEMD, *_ = COMMANDS
 
 ONLY_THE_SERVER_EXTRA = "import sys\nsys.modules.update(dict.fromkeys(['ape', 'matplotlib']))\n"
 

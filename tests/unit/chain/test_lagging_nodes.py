@@ -23,7 +23,7 @@ PURSE_CODE = "0x476007575f5ffd5b475f5260205ff3"
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
-    monkeypatch.setattr("rackstream.chain.client._LAG_PAUSES", (0,) * 12)
+    monkeypatch.setattr("rackstream.chain.providers.LAG_PAUSES", (0,) * 12)
 
 
 @pytest.fixture(scope="module")

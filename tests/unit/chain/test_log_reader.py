@@ -11,7 +11,7 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.log_reader import WINDOW_BLOCKS, LogWindow
-from rackstream.errors import ChainRateLimited, ChainUnavailable, EventsUnavailable
+from rackstream.errors import BlockMissing, ChainRateLimited, ChainUnavailable, EventsUnavailable
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.provider import CONTRACT, Provider, Refusal
 
@@ -66,7 +66,8 @@ async def serve() -> AsyncIterator[Serve]:
 
 @pytest.fixture(autouse=True)
 def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("rackstream.chain.client._RATE_LIMIT_PAUSES", (0.0, 0.0))
+    monkeypatch.setattr("rackstream.chain.providers.PATIENCE_SECONDS", 0.9)
+    monkeypatch.setattr("rackstream.chain.providers.random.random", lambda: 0.0)
     monkeypatch.setattr("rackstream.chain.log_reader._REPEAT_SECONDS", 0.0)
 
 
@@ -144,7 +145,7 @@ async def test_logs__refused_once__next_range_is_as_large(serve, passing):
     double = await serve(Provider(rate_limit=passing))
     client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
     double.busy_requests = 1
-    with suppress(ChainUnavailable):
+    with suppress(BlockMissing):
         await _event_blocks(client, 99_999, 100_000)
 
     double.asked.clear()
@@ -181,7 +182,10 @@ async def test_request__rate_limit__next_node_then_error_of_its_own(serve, rate_
 
 
 async def test_logs__rate_limit_between_ranges__goes_on_where_it_was(serve):
-    double = await serve(Provider(event_blocks=[3, 95], max_blocks=10, busy_requests=2))
+    soon = Refusal(429, 429, "Too Many Requests", retry_after="0")
+    double = await serve(
+        Provider(event_blocks=[3, 95], max_blocks=10, busy_requests=2, rate_limit=soon)
+    )
     client = ChainClient(double.url, chain_id=LOCAL_CHAIN_ID)
     reading = client.past_logs(addresses=[], topics=[], from_block=1, to_block=99)
 

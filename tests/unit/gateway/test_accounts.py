@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock
 
 import pytest
 from ape import chain, networks
@@ -202,3 +203,21 @@ async def test_open__channel_in_database__continues_from_it(known):
     assert (channel.spent_usd6, channel.promised_usd6) == (40, 90)
     # The voucher may be public, so only a higher amount is accepted.
     assert channel.used_above_usd6 == 90
+
+
+async def test_follow__node_omitted_a_revocation__finds_it_next_time(
+    known, collector, customer, monkeypatch
+):
+    monkeypatch.setattr(known.client, "lag_blocks", AsyncMock(return_value=3))
+    channel = await known.channel()
+    collector.payments.revoke(KEY.address, collector.gateway, sender=customer)
+    with monkeypatch.context() as lagging:
+        lagging.setattr(known.client, "logs", AsyncMock(return_value=[]))
+        chain.mine(2)
+        await known.accounts.follow()
+    assert not channel.is_invalid
+
+    chain.mine()
+    await known.accounts.follow()
+
+    assert channel.is_invalid

@@ -58,6 +58,9 @@ class Records:
 
     address = GATEWAY
 
+    def pace(self, seconds: float) -> float:
+        return seconds
+
     async def collectable_usd6(self, payer: Address, *_: object) -> int:
         return 0 if payer in self.unable else 10**12
 

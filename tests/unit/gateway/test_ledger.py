@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from rackstream.chain import views
 from rackstream.domain.payments.vouchers import MAX_USD6, Voucher
-from rackstream.errors import PaymentRefused
+from rackstream.errors import Busy, PaymentRefused
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import LockNeeded, VoucherTooLow
 from rackstream.gateway.vouchers.ledger import (
@@ -391,3 +391,14 @@ def test_is_at_risk__charge_of_40__only_if_it_may_soon_not_be_collectable(
     assert not channel.is_at_risk(NOW)
     channel.spent_usd6 = 40
     assert channel.is_at_risk(NOW) is expected
+
+
+def test_hold__credit_used_by_uncollected_charges__does_not_blame_the_payer():
+    channel = channel_of(Payer(PAYER, 1_000, credit_usd6=100), promised=2_000, limit=2_000)
+    channel.spent_usd6 = 95
+
+    with pytest.raises(Busy, match="gateway has not collected"):
+        hold(channel, 10)
+    channel.payer.balance_usd6 = 100
+    with pytest.raises(PaymentRefused, match="add money"):
+        hold(channel, 10)

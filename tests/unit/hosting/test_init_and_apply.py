@@ -1,51 +1,22 @@
 """`rackstream init` and `apply`. tests/integration/commands/test_live.py also runs `serve`."""
 
 import asyncio
-import shlex
 import stat
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 from ape import chain
-from click.testing import CliRunner
 
 from rackstream.chain import roles, signer
-from rackstream.cli.root import rackstream
 from rackstream.errors import ChainUnavailable, DeploymentError, InvalidInput
 from rackstream.features.platform.rollout import RoleHolders
-from rackstream.hosting import config, hardware, prices, serve
-from rackstream.hosting.hardware import Hardware
+from rackstream.hosting import config, prices, serve
 from rackstream.hosting.keystores import ensure_key
 from rackstream.hosting.own_platform import require_test_network
 from rackstream.types import DISPUTE_WINDOW_SECONDS
+from tests.support.hosting import edit, run
 from tests.support.record import Record, roll_out
-
-
-def run(line, answer="y"):
-    return CliRunner().invoke(
-        rackstream, shlex.split(line), f"{answer}\n" * 9, catch_exceptions=False
-    )
-
-
-@pytest.fixture
-def path(tmp_path, monkeypatch):
-    """A new set-up for one RTX 4090, whose owner has no coins."""
-
-    async def find(*_):
-        return Hardware(["GPU-a"], {"source": "nvml"}, "NVIDIA GeForce RTX 4090")
-
-    monkeypatch.setattr(hardware, "find", find)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    monkeypatch.chdir(tmp_path)
-    result = run(f"init --rpc-url {chain.provider.http_uri}")
-    assert result.exit_code == 0, result.output
-    return tmp_path / "rackstream.toml"
-
-
-def edit(path, old, new):
-    assert old in path.read_text()
-    path.write_text(path.read_text().replace(old, new))
 
 
 def test_init__new_folder__writes_private_files_and_never_replaces_them(path):
@@ -143,6 +114,4 @@ def assert_revoked_key_stays_revoked(path, owner, monkeypatch):
         assert "stays revoked" in run("apply --yes").output
 
         assert chain.provider.get_nonce(owner) == nonce
-        for name in ("session.json", "session.password", "api-key"):
-            (written.keys / name).unlink()
-        assert "is an API key" in run("apply --yes").output
+        assert "is an API key" in run("key replace api --yes").output

@@ -119,7 +119,7 @@ def proposer_with(
         "epoch_batches": SimpleNamespace(are_closed=_is_so),
         "evidence": None,
         "schedule": schedule_of({}, {}),
-        "report_signer": SimpleNamespace(of_round=proposal, sign=sign),
+        "report_signer": SimpleNamespace(of_round=proposal, sign=sign, may_sign=lambda *_: True),
         "equivocation_detector": SimpleNamespace(record_report=_nothing),
     }
     return Proposer(

@@ -9,6 +9,7 @@ import pytest
 
 from rackstream.domain.signing.eip712 import TypedMessage, oracle_domain
 from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.errors import ProposalRefused
@@ -156,3 +157,18 @@ async def test_restore_closed__promised_for_the_previous_set__accepts_no_more_sa
     setup.restart()
     await setup.report_signer.restore_closed(set_id, {CLUSTER: EPOCH})
     assert setup.closed.epochs == [(CLUSTER, EPOCH)] * is_closed
+
+
+@pytest.mark.parametrize(("reporters", "rounds"), [(1, 2), (3, 2), (4, 60)])
+async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
+    setup, reporters, rounds
+):
+    setup.signer.loses_answers = False
+    setup.report_signer.abstain(epoch_end(EPOCH) + 300, reporters)
+
+    with pytest.raises(ProposalRefused, match="may have signed"):
+        await setup.report_signer.sign(replace(PROPOSAL, round=5 + rounds))
+
+    assert not setup.signer.requests
+    assert await setup.report_signer.sign(replace(PROPOSAL, round=6 + rounds))
+    assert setup.report_signer.may_sign(Epoch(EPOCH + 1), 0)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 import rlp
@@ -16,6 +17,7 @@ from rackstream.chain.transactions import SignedTransaction, Transaction
 from rackstream.errors import ChainTimeout, ChainUnavailable, ContractReverted, NodeRefused
 from rackstream.service.transactions import sender as sending
 from rackstream.service.transactions.remote_signer import SignerUnavailable
+from rackstream.service.transactions.sender import Call
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.agreements import SignedRoot
 from rackstream.store.database import Database
@@ -103,7 +105,8 @@ async def test_run_once__transmitter_changed__each_account_has_its_own_nonces(se
     assert setup.node.received == [sent.raw]
     setup.node.mine()
     await setup.run()
-    assert await setup.states() == ["displaced", "mined"]
+    # Nothing has used the old account's nonce, so its transaction can still be mined.
+    assert await setup.states() == ["pending", "mined"]
     assert await setup.is_settled()
 
 
@@ -471,3 +474,26 @@ def test_raised__any_fee__25_percent_more_rounded_up():
     values: list[tuple[Any, ...]] = [(0, 0, 0), (1, 0, 2), (4, 0, 5), (4, 9, 9)]
     for before, now, expected in values:
         assert sending._replacement_fee(before, now) == expected
+
+
+async def test_refresh_outcomes__still_in_the_pool__stays_pending(setup):
+    await setup.run()
+
+    await setup.transmitter.sender.refresh_outcomes(PURPOSE)
+
+    assert await setup.states() == ["pending"]
+
+
+async def test_advance__mined_in_a_block_that_some_nodes_lack__concludes_nothing(setup):
+    await setup.run()
+    node, sender = setup.node, setup.transmitter.sender
+    node.settled_nonce = AsyncMock(return_value=node.nonce)
+    receipt = node.receipts.pop(node.mine())
+
+    await sender.record_outcomes()
+    await sender.advance(Call(PURPOSE, node.address, b"again"))
+
+    assert await setup.states() == ["pending"]
+    node.receipts[receipt.tx_hash] = receipt
+    await sender.record_outcomes()
+    assert await setup.states() == ["mined"]

@@ -71,6 +71,8 @@ class Node:
     async def nonce_of(self, account: Address) -> int:
         return self.nonces_before.get(account, self.nonce)
 
+    settled_nonce = nonce_of
+
     async def receipt(self, tx_hash: bytes, *, is_expected: bool = False) -> Receipt | None:
         return self.receipts.get(tx_hash)
 

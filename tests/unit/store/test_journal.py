@@ -213,3 +213,16 @@ async def test_give_up__open_collection__releases_its_receipts(database):
     assert await store.open() is None
     assert await store.last() is None
     assert (await store.due(10))[1] == leaves
+
+
+async def test_write_off__collected_by_a_lost_batch__leaves_the_newest_receipts_due(database):
+    collections = CollectionStore(database)
+    await JournalStore(database).write(
+        [entry(receipt(one, 10 * one), 10 * one) for one in (1, 2, 3)]
+    )
+
+    await collections.write_off((await collections.due(10))[0], 30, 1)
+
+    _, leaves = await collections.due(10)
+    assert ([leaf.id[0] for leaf in leaves], await collections.due_usd6()) == ([3], 30)
+    assert (await collections.open(), await collections.last()) == (None, None)

@@ -100,7 +100,8 @@ class Journal:
 
     def _fail(self, batch: _Waiting, error: Exception) -> None:
         _log.error("charges cannot be written", exc_info=error)
-        self.failure = StoreUnavailable(str(error) or type(error).__name__)
+        # Customers read this. The cause is in the log.
+        self.failure = StoreUnavailable("the gateway cannot record charges; its operator must act")
         self._wake.clear()
         batch, self._waiting = batch + self._waiting, []
         for _, written in batch:

@@ -35,7 +35,8 @@ class Peer:
 
     async def _open(self) -> None:
         with suppress(NotConnected):
-            self._link = await OutgoingLink.open(Origin(self.url, _CONNECT_SECONDS), self._secret)
+            origin = Origin(self.url, _CONNECT_SECONDS, is_direct=True)
+            self._link = await OutgoingLink.open(origin, self._secret)
 
     def close(self) -> None:
         """Close the link for good. Its requests in progress fail."""

@@ -89,7 +89,7 @@ class ClusterMonitor:
         while True:
             with suppress(Unavailable):
                 await self.refresh()
-            await asyncio.sleep(_POLL_SECONDS)
+            await asyncio.sleep(self.registry.client.pace(_POLL_SECONDS, 60))
 
     async def refresh(self) -> None:
         """Read all clusters once. Raises Unavailable or ChainError."""

@@ -42,7 +42,7 @@ class LeaseMonitor:
     async def run(self, clock: Clock) -> None:
         """Read the chain periodically until cancelled."""
         while True:
-            await asyncio.sleep(_POLL_SECONDS)
+            await asyncio.sleep(self._registry.client.pace(_POLL_SECONDS, 30))
             try:
                 await self.refresh(clock.now())
             except (Unavailable, ChainError) as error:

@@ -49,6 +49,7 @@ _NO_MODEL: Final = 404
 _IDLE_CONNECTION_SECONDS: Final = 4.0
 
 _PROBE_SECONDS: Final = 30.0
+_ANSWER_SECONDS: Final = 5.0
 
 _MIN_RETRY_SECONDS: Final = 2.0
 _MAX_RETRY_SECONDS: Final = 60.0
@@ -345,6 +346,15 @@ class Upstreams:
                     return response.status, None
         except (TimeoutError, ConnectionError) as error:
             raise UpstreamUnavailable(f"{upstream.host}: {reason_of(error)}") from None
+
+    async def is_answering(self, upstream: Upstream) -> bool:
+        """Whether a server has just sent output, or lists its models in time."""
+        if asyncio.get_running_loop().time() < upstream.active_at + _ANSWER_SECONDS:
+            return True
+        with suppress(UpstreamUnavailable, TimeoutError):
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                return (await self.ask(upstream, "/v1/models"))[0] < 500
+        return False
 
     async def close(self) -> None:
         """Close all connections."""

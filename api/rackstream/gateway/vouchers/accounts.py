@@ -19,8 +19,9 @@ from weakref import WeakValueDictionary
 import structlog
 
 from rackstream.chain.client import ChainClient, depth_of
-from rackstream.chain.contracts import InferencePayments
-from rackstream.errors import Busy, ChainError, ChainUnavailable, Unavailable
+from rackstream.chain.contracts import DecodedEvent, InferencePayments
+from rackstream.chain.views import Block, Log
+from rackstream.errors import Busy, ChainError, ChainStuck, ChainUnavailable, Unavailable
 from rackstream.gateway.vouchers.ledger import Channel, LockState, Payer
 from rackstream.store.journal import JournalStore
 from rackstream.types import Address
@@ -28,8 +29,8 @@ from rackstream.types import Address
 _log = structlog.get_logger(__name__)
 
 MAX_CHAIN_AGE_SECONDS: Final = 120.0
-"""The gateway accepts no voucher if it cannot read the chain for longer than this, because balances
-may be out of date.
+"""The gateway accepts no voucher if it cannot read the chain for longer than this, or while the
+node is stuck, because balances may be out of date.
 """
 
 # After a longer gap, all payers are refreshed instead of searching the events.
@@ -68,7 +69,10 @@ class Accounts:
         # Limited separately, so that unknown payers do not delay known ones.
         self._new_payer_reads = asyncio.Semaphore(_MAX_CONCURRENT_NEW_PAYERS)
         self._new_payers_waiting = 0
-        self._last_block: tuple[int, bytes] | None = None
+        # A block that was read, the newest one's hash, and the events around them.
+        self._anchor: Block | None = None
+        self._last_hash = b""
+        self._events: dict[Log, DecodedEvent] = {}
         self._last_read_at: float | None = None
 
     async def channel(self, payer: Address, key: Address) -> Channel:
@@ -206,29 +210,42 @@ class Accounts:
                 except ChainError as error:
                     _log.error("payers' accounts cannot be read", reason=error.message)
                     # The cause is unknown, so continue from the newest block and refresh everybody.
-                    self._last_block = None
+                    self._anchor = None
             await asyncio.sleep(poll_seconds)
 
     async def follow(self) -> None:
         """Refresh the payers that the blocks since the last call concern. Raises Unavailable,
         ChainError.
         """
-        block = await self.client.block()
-        seen = self._last_block
-        if seen is None or seen[1] != block.hash:
-            concerned = set(self._payers)
-            if seen is not None and 0 < block.number - seen[0] <= _MAX_EVENT_BLOCKS:
-                events = await self.payments.events(
-                    list(self.payments.abi.events),
-                    from_block=seen[0] + 1,
-                    to_block=block.number,
-                )
-                # Otherwise a reorganisation has replaced blocks, and everybody is refreshed.
-                if (await self.client.block(seen[0])).hash == seen[1]:
-                    concerned = self.payments.payers_in(events) & self._payers.keys()
-            await self.refresh_all(concerned)
-            self._last_block = (block.number, block.hash)
+        try:
+            block = await self.client.block()
+        except ChainStuck:
+            self._last_read_at = None
+            raise
+        if self._anchor is None or self._last_hash != block.hash:
+            await self._follow_until(block)
         self._last_read_at = asyncio.get_running_loop().time()
+
+    async def _follow_until(self, block: Block) -> None:
+        """A node that lags may omit the newest events. So the last blocks are read again each time,
+        and the events that have appeared or vanished since count."""
+        anchor, lag = self._anchor, await self.client.lag_blocks()
+        concerned, events = None, {}
+        if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:
+            anchor = block
+        else:
+            first, names = max(anchor.number + 1 - lag, 0), list(self.payments.abi.events)
+            found = await self.payments.events(names, from_block=first, to_block=block.number)
+            events = {event.log: event for event in found}
+            changed = [log for log in events.keys() ^ self._events if log.block_number >= first]
+            is_moving = block.number >= anchor.number + lag
+            # Otherwise a reorganisation has replaced older blocks, and everybody is refreshed.
+            if not is_moving or (await self.client.block(anchor.number)).hash == anchor.hash:
+                known = self._events | events
+                concerned = self.payments.payers_in(known[log] for log in changed)
+            anchor = block if is_moving else anchor
+        await self.refresh_all(set(self._payers) if concerned is None else concerned)
+        self._anchor, self._last_hash, self._events = anchor, block.hash, events
 
     def mark_public(self, payer: Address, key: Address) -> None:
         """Note that a channel's vouchers are now public, so that none of them can be used again."""

@@ -140,7 +140,7 @@ class Collector:
 
     def __post_init__(self) -> None:
         self._max_channels = MAX_CHANNELS
-        self._is_batch_rejected = False
+        self._is_batch_rejected = self._has_written_off = False
         # When a batch was last due, by the event loop's clock.
         self._last_formed_at = 0.0
         # The channels whose charges may soon not be collectable, and when to look for them again,
@@ -157,7 +157,7 @@ class Collector:
                 if await self.step():
                     await self._until_due()
                 else:
-                    await asyncio.sleep(_POLL_SECONDS)
+                    await asyncio.sleep(self.client.pace(_POLL_SECONDS))
             except Unavailable as error:
                 _log.warning("collecting is delayed", reason=error.message)
                 await asyncio.sleep(PAUSE_SECONDS)
@@ -222,7 +222,7 @@ class Collector:
     async def _form(self) -> Collection | None:
         self._is_batch_rejected = False
         dues, leaves = await self.store.due(_CANDIDATES)
-        self.metrics.uncollected.set(sum(due.due_usd6 for due in dues))
+        self.metrics.uncollected.set(_due_usd6(dues))
         owing = self._owing(dues)
         await self._check_risk(owing)
         # Checked first, because it needs no call to the node. Some of the channels may not pay.
@@ -233,7 +233,10 @@ class Collector:
             for vouchers, total in enumerate(accumulate(amounts), 1)
         ):
             return None
+        self._has_written_off = False
         payable = await self._payable(owing)
+        if self._has_written_off:
+            return await self._form()
         total = sum(bill.due_usd6 for bill in payable.values())
         if not payable or total < self._least_usd6(len(payable), self._is_urgent(payable, leaves)):
             return None
@@ -339,6 +342,8 @@ class Collector:
             some = candidates[start : start + _MAX_CONCURRENT_READS]
             bills = await asyncio.gather(*(self._bill(*one, owing[one]) for one in some))
             for one, bill in zip(some, bills, strict=True):
+                if bill is None:
+                    continue
                 wanted = {work for work, _ in bill.parts}
                 if not wanted or bill.due_usd6 < self.minimum_amounts.voucher_usd6:
                     payer, key = one
@@ -352,11 +357,17 @@ class Collector:
                     return found
         return found
 
-    async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill:
-        """Return the channel's uncollected charges, capped by its voucher and its funds."""
+    async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill | None:
+        """Return the channel's uncollected charges, capped by its voucher and its funds. None if
+        some were collected by a batch that the database has lost, and are now written off."""
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6
         first = dues[0]
+        if (excess := _due_usd6(dues) - max(first.spent_usd6 - collected, 0)) > 0:
+            _log.warning("charges were collected by a lost batch", payer=payer, usd6=excess)
+            await self.store.write_off(dues, excess, self.clock.now_ms())
+            self._has_written_off = True
+            return None
         most = min(first.spent_usd6, first.promised_usd6) - collected
         voucher = Voucher(payer, key, self.gateway, first.promised_usd6, first.signature)
         return Bill(voucher, collected, allocate(dues, min(collectable, max(0, most))))
@@ -381,7 +392,8 @@ class Collector:
 
     async def _mined(self, batch: Collection) -> Mined | None:
         for transaction in await self.transactions.of(_purpose(batch)):
-            mined = await self.client.receipt(transaction.hash)
+            is_expected = transaction.state is TransactionState.MINED
+            mined = await self.client.receipt(transaction.hash, is_expected=is_expected)
             if mined is not None and mined.succeeded:
                 return mined
         return None

@@ -20,13 +20,13 @@ removes the lock's block.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Final
 
 from rackstream.chain import views
 from rackstream.domain.payments.vouchers import MAX_USD6, Voucher
-from rackstream.errors import BadApiKey, PaymentRefused
+from rackstream.errors import BadApiKey, Busy, PaymentRefused
 from rackstream.formatting import exact_dollars, utc
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import LOCK_STEP_SECONDS, LockNeeded, VoucherTooLow
@@ -336,6 +336,12 @@ class Channel:
             " revoked: authorise it on chain, or use another one"
         )
 
+    def waits_for_collection(self, max_usd6: int, now: int) -> bool:
+        """Whether there would be room for a request once the payer's charges are collected."""
+        owed = sum(channel.owed_usd6(now) for channel in self.payer.channels)
+        payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
+        return max_usd6 <= replace(self, payer=payer).room_usd6(now)
+
     def shortage(self, max_usd6: int, now: int) -> str:
         """Why there is no room for a request that costs at most `max_usd6`, and what helps."""
         payer, left = self.payer, max(0, self.limit_usd6 - self.spent_usd6)
@@ -364,6 +370,7 @@ class Hold:
         VoucherTooLow: The voucher does not cover the request.
         LockNeeded: The request needs a higher lock.
         PaymentRefused: The session key is invalid, or the payer cannot pay.
+        Busy: The payer could pay if the gateway had collected its charges.
     """
 
     __slots__ = ("_channel", "_charged", "_max_usd6", "_needs_voucher")
@@ -379,6 +386,11 @@ class Hold:
             )
         room = channel.room_usd6(now)
         if max_usd6 > room:
+            if channel.waits_for_collection(max_usd6, now):
+                raise Busy(
+                    "the gateway has not collected earlier charges yet, and gives no more credit."
+                    " Your key and balance are fine: try again later"
+                )
             raise PaymentRefused(
                 "insufficient_funds",
                 f"the request can cost up to {exact_dollars(max_usd6)}, but"

@@ -111,7 +111,7 @@ class ChannelLocks:
                 _log.error("locking failed", reason=error.message)
                 await asyncio.sleep(PAUSE_SECONDS)
             else:
-                await asyncio.sleep(_POLL_SECONDS)
+                await asyncio.sleep(self.client.pace(_POLL_SECONDS, 1))
 
     async def step(self) -> None:
         """Do one step for each queued lock."""

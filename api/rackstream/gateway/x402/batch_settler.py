@@ -189,10 +189,12 @@ class BatchSettler:
 
     async def _follow(self) -> bool:
         """Advance the open batches. Returns whether one of them was sent and is not mined yet."""
+        if not (batches := await self.store.open_batches()):
+            return False
         newest = await self.client.block()
         self._followed_hash = newest.hash
         confirmed = await self._confirmed_block(newest)
-        for batch in await self.store.open_batches():
+        for batch in batches:
             mined = await self._mined(batch)
             if mined is None:
                 if not await self._is_ended(batch, confirmed):

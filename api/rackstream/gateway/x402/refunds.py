@@ -70,7 +70,7 @@ class RefundSender:
         """Send refunds until cancelled."""
         while True:
             try:
-                pause = _IDLE_SECONDS if await self.step() else _POLL_SECONDS
+                pause = _IDLE_SECONDS if await self.step() else self.client.pace(_POLL_SECONDS)
             except Unavailable as error:
                 _log.warning("refunding is delayed", reason=error.message)
                 pause = PAUSE_SECONDS

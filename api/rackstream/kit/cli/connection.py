@@ -13,6 +13,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from rackstream.chain import contract_releases, deployments
+from rackstream.chain.block_time import MAX_LAG
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import DIRECTORY
@@ -29,7 +30,7 @@ _HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
 
 _WITHOUT_CONNECTION: Final = frozenset(
     {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
-    | {"init", "apply", "serve"}
+    | {"init", "apply", "serve", "status", "backup", "restore", "key"}
 )
 """Commands that hints name, and that have no options for the connection."""
 
@@ -146,6 +147,10 @@ async def open_platform(
     platform = Platform(client, deployment, folder if is_own else None, connection.current)
     try:
         await client.connect()
+        # A node that lags would deny a contract that was just deployed.
+        created = max((one.block for one in deployment.released.values()), default=0)
+        if client.is_public and abs(client.newest - created) <= MAX_LAG.min_blocks:
+            client.expect(created)
         if check != "none":
             require_deployed(platform, path)
             await verification.verify(platform, path, sources=check == "sources")

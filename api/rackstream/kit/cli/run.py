@@ -26,7 +26,7 @@ from rackstream.chain.signer import Observer, Sent, Signer, send_plan, wait_unti
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Receipt
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import Conflict
+from rackstream.errors import ChainStuck, Conflict
 from rackstream.keys import refuse_well_known
 from rackstream.kit.cli.connection import Connection, open_platform
 from rackstream.kit.cli.json_output import plain
@@ -322,7 +322,13 @@ def start(
         run = Run(platform, connection, mode)
         try:
             if needs.signer is not None and not mode.dry_run:
+                await platform.client.catch_up()
                 await run.wait_for_pending()
+            elif platform.client.is_public:
+                try:
+                    await platform.client.head()
+                except ChainStuck as stuck:
+                    run.warn(f"warning: {stuck.message}")
             with suppress(_Stopped):
                 await action(run)
         finally:

@@ -271,16 +271,17 @@ operations.get("/livez", summary="Liveness")(get_livez)
     responses={503: {"model": schemas.Readiness}},
 )
 async def get_readyz(request: Request) -> Response:
-    """200 if the database, the chain and the signer respond, the clock is right and the key is in
-    the set of reporters; otherwise 503."""
+    """200 if the database, the chain, the disk and the signer work, the clock is right, the account
+    can pay for gas and the key is in the set of reporters; otherwise 503."""
     reporter: Reporter = request.app.state.reporter
     health = await reporter.health()
     readiness = schemas.Readiness(
         is_ready=health.is_ready,
-        database=health.database or "ok",
-        chain=health.chain or "ok",
-        clock=health.clock or "ok",
-        signer=health.signer or "ok",
+        failures=dict(health.failures),
+        database=health.failures.get("database", "ok"),
+        chain=health.failures.get("chain", "ok"),
+        clock=health.failures.get("clock", "ok"),
+        signer=health.failures.get("signer", "ok"),
         registered=health.is_registered,
         reporter=reporter.address,
         transmitter=reporter.transmitter,

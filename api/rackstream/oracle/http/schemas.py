@@ -253,6 +253,7 @@ class Readiness(Model):
     """Whether the reporter can work, and what prevents it."""
 
     is_ready: bool
+    failures: dict[str, str] = Field(description="All problems, by check.")
     database: str = Field(description="ok, or the error.")
     chain: str = Field(description="ok, or the error.")
     clock: str = Field(description="ok, or how far the clock is behind the newest block.")

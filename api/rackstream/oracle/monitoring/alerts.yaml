@@ -12,7 +12,7 @@ groups:
           runbook: api/rackstream/oracle/README.md#rackstreamreporterdown
       - alert: RackstreamNotReady
         expr: >-
-          rackstream_ready == 0
+          rackstream_failing == 1 or (rackstream_ready == 0 unless on (instance) rackstream_failing == 1)
         for: 5m
         labels: {severity: page}
         annotations:

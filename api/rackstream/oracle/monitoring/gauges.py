@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -23,24 +22,23 @@ _PAUSE_SECONDS: Final = 15.0
 class Gauges:
     """Keeps the gauges of `Metrics` up to date. `run` is its loop.
 
-    `account`: pays for gas. `health`: called as well, because it updates its own gauge.
+    `account`: pays for gas.
     """
 
     account: Address
     watch: ChainWatch
     clock: Clock
     reports: ReportStore
-    health: Callable[[], Awaitable[object]]
     metrics: Metrics
 
     async def run(self) -> None:
         """Refresh until cancelled."""
         while True:
             # Other components report what is unavailable; refresh the other gauges anyway.
-            for refresh in (self.health, self._refresh_clusters, self._refresh_account):
+            for refresh in (self._refresh_clusters, self._refresh_account):
                 with suppress(Unavailable, ChainError):
                     await refresh()
-            await asyncio.sleep(_PAUSE_SECONDS)
+            await asyncio.sleep(self.watch.client.pace(_PAUSE_SECONDS, 120))
 
     async def _refresh_clusters(self) -> None:
         now = self.clock.now()

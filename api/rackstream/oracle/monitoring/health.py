@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -13,19 +14,13 @@ reject the agents' samples as being in the future.
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The problems that prevent the reporter from working. `database`, `chain`, `clock` and
-    `signer` are None if they work.
-    """
+    """`failures` are the problems that prevent the reporter from working, by check."""
 
-    database: str | None
-    chain: str | None
-    clock: str | None
-    signer: str | None
+    failures: Mapping[str, str]
     is_registered: bool = False
     block_number: int | None = None
     now: int | None = None
 
     @property
     def is_ready(self) -> bool:
-        problems = self.database, self.chain, self.clock, self.signer
-        return self.is_registered and all(problem is None for problem in problems)
+        return not self.failures

@@ -30,7 +30,7 @@ from rackstream.oracle.onchain.finalizer import Finalizer
 from rackstream.service.transactions.sender import PAUSE_SECONDS, Call, Sender
 from rackstream.store.agreements import AgreedReport, AgreementStore
 from rackstream.store.transactions import Outcome, TransactionStore
-from rackstream.types import ClusterId
+from rackstream.types import MAX_REPORTERS, ClusterId
 
 _log = structlog.get_logger(__name__)
 
@@ -97,6 +97,22 @@ class Transmitter:
         if call is not None:
             await self._advance(call)
         self._is_idle = not unsettled and call is None
+
+    async def has_forgotten(self, first_block: int) -> bool:
+        """Whether the chain has a report of this account whose transaction the database lacks."""
+        account = self.sender.account.address
+        nonce = await self.watch.client.nonce_of(account)
+        if not nonce or await self.store.signed_with(account, nonce - 1):
+            return False
+        # People may use the account too, so an unknown nonce is no proof.
+        others = 0
+        async for event in self._oracle.newest_first(["ReportPosted"], from_block=first_block):
+            if event.fields["transmitter"] == account:
+                purpose = f"report/{event.fields['reporterSetId']}/{event.fields['root'].hex()}"
+                return not await self.store.of(purpose)
+            if (others := others + 1) > MAX_REPORTERS:
+                break
+        return False
 
     async def _advance(self, call: Call) -> None:
         await self.sender.advance(call)

@@ -99,7 +99,7 @@ class LeaseStatements:
                 await self._measure_ahead()
             except (Unavailable, ChainError) as error:
                 _log.warning("measuring of leases postponed", reason=error.message)
-            await asyncio.sleep(_MEASURE_SECONDS)
+            await asyncio.sleep(self.watch.client.pace(_MEASURE_SECONDS, 120))
 
     async def _measure_ahead(self) -> None:
         book, now = await self._book()

@@ -85,6 +85,7 @@ class ReportIndexer:
 
     def __post_init__(self) -> None:
         self._wake = asyncio.Event()
+        self._indexed: ChainSnapshot | None = None
         self._retry_at = 0.0
         self._may_be_incomplete = True
         # The last block that was read, by the stored position after which there were no events.
@@ -111,6 +112,12 @@ class ReportIndexer:
     async def run_once(self) -> None:
         """Index up to the newest block, and complete reports whose batches are unknown."""
         snapshot = self.watch.current()
+        if snapshot is not self._indexed:
+            await self._index(snapshot)
+            self._indexed = snapshot
+        await self._complete_proposals()
+
+    async def _index(self, snapshot: ChainSnapshot) -> None:
         target = snapshot.block.number - await depth_of(self.watch.client, self.confirmations)
         stored = await self.store.position()
         position = stored and self._read_beyond.get(stored, stored)
@@ -125,7 +132,6 @@ class ReportIndexer:
             until = min(target, at + _MAX_BLOCKS - 1)
             stored = await self._read(at, until, snapshot, stored)
             at = until + 1
-        await self._complete_proposals()
 
     async def _is_replaced(self, position: Position, snapshot: ChainSnapshot) -> bool:
         """Whether another block is at the position."""

@@ -138,7 +138,8 @@ class Proposer:
                 waiting[epoch].append(cluster_id)
         for epoch in sorted(waiting):
             round_ = round_at(now, epoch)
-            if proposer_of(snapshot.reporters, epoch, round_) != self.account:
+            is_own = proposer_of(snapshot.reporters, epoch, round_) == self.account
+            if not is_own or not self.report_signer.may_sign(epoch, round_):
                 continue
             clusters = await self._with_manifest(epoch, waiting[epoch], snapshot)
             if not clusters or not await self._is_closed(snapshot, epoch, round_, clusters):

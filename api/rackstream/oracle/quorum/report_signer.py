@@ -8,12 +8,15 @@ from dataclasses import dataclass
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.telemetry.reports import quorum
+from rackstream.domain.telemetry.rounds import round_at
 from rackstream.errors import ProposalRefused
 from rackstream.oracle.peers.proposals import Proposal, restore
 from rackstream.oracle.samples.ingest import Ingest
 from rackstream.service.transactions.signers import SigningAccount
 from rackstream.store.agreements import AgreementStore, PromisedRoot, SignedRoot
-from rackstream.types import ClusterId, Epoch, Signature
+from rackstream.types import EPOCH_SECONDS, ROUND_SECONDS, ClusterId, Epoch, Signature
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -23,6 +26,8 @@ class ReportSigner:
     1. The report is stored as promised before the signer is called, and its epoch accepts no more
        samples. A remote signer may have signed the report although its answer was lost.
     2. The signature is stored before it is returned.
+
+    A database from a backup does not have all promises: see `abstain`.
 
     In a later round this reporter may sign a different report: otherwise a proposer that crashed
     would block the epoch forever. The chain counts the report that is posted first.
@@ -38,13 +43,30 @@ class ReportSigner:
 
     def __post_init__(self) -> None:
         self._lock = asyncio.Lock()
+        self._forgotten_at = self._abstains_until = 0
+
+    def abstain(self, forgotten_at: int, reporters: int) -> None:
+        """Sign no new report for the hours before this Unix second, which it may have signed.
+
+        The other reporters get an hour to post them. If they cannot without this one, or have not
+        by then, it signs in a round that no earlier signature can have. It waits two rounds for
+        that, in which a report that it has sent is mined.
+        """
+        is_needed = quorum(reporters) >= reporters
+        self._forgotten_at = forgotten_at
+        self._abstains_until = forgotten_at + (2 * ROUND_SECONDS if is_needed else EPOCH_SECONDS)
+
+    def may_sign(self, epoch: Epoch, round_: int) -> bool:
+        """False in the rounds in which it abstains."""
+        is_later = epoch_end(epoch) > self._forgotten_at
+        return is_later or round_ > round_at(self._abstains_until, epoch)
 
     async def sign(self, proposal: Proposal) -> Signature:
         """This reporter's signature under the proposal's report. Repeated calls return the same.
 
         Raises:
             ProposalRefused: `signed-another`: another report of one of its clusters was promised in
-                this epoch and round.
+                this epoch and round, or may have been.
             Unavailable: The signer does not sign now. The report stays promised.
         """
         set_id, epoch = proposal.reporter_set_id, proposal.epoch
@@ -55,6 +77,9 @@ class ReportSigner:
             for signed in await self.store.signed(set_id, epoch):
                 if (signed.round, signed.root) == (round_, root):
                     return signed.signature
+            if not self.may_sign(epoch, round_):
+                message = f"this reporter was restored, and may have signed epoch {epoch} before"
+                raise ProposalRefused("signed-another", message, value=to_hex(root))
             promise = PromisedRoot(set_id, epoch, round_, root, proposal.content)
             await self.store.promise(promise, self.clock.now_ms())
             await self.ingest.close([cluster.cluster_id for cluster in proposal.clusters], epoch)

@@ -1,6 +1,6 @@
 """Gets missing GPU manifests from the other reporters, so that an issuer submits one only once.
 
-Every 15 seconds:
+Every two minutes, or 15 seconds on the local chain:
 
 1. List the clusters' GPU sets that are registered on chain, now or from a later epoch.
 2. Request the manifests that are missing from each peer in turn. `Manifests.put` verifies them.
@@ -46,7 +46,7 @@ class ManifestExchange:
         while True:
             with suppress(Unavailable):
                 await self.run_once()
-            await asyncio.sleep(_PAUSE_SECONDS)
+            await asyncio.sleep(self.watch.client.pace(_PAUSE_SECONDS, 120))
 
     async def run_once(self) -> None:
         """Request each missing manifest once. Raises Unavailable."""

@@ -19,22 +19,25 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One result. `subject` is one or two words, the same for all findings on a topic."""
+    """One result. `subject` is one or two words, the same for all findings on a topic.
+    `remedy` is a problem's solution, unless `text` has it."""
 
     verdict: Verdict
     subject: str
     text: str
+    remedy: str | None = None
 
     def __str__(self) -> str:
-        return f"{self.verdict.value} {self.subject:<10} {self.text}"
+        line = f"{self.verdict.value} {self.subject:<10} {self.text}"
+        return line if self.remedy is None else f"{line}\n{'→':>12} {self.remedy}"
 
 
 def good(subject: str, text: str) -> Finding:
     return Finding(Verdict.GOOD, subject, text)
 
 
-def bad(subject: str, text: str) -> Finding:
-    return Finding(Verdict.BAD, subject, text)
+def bad(subject: str, text: str, remedy: str | None = None) -> Finding:
+    return Finding(Verdict.BAD, subject, text, remedy)
 
 
 def noted(subject: str, text: str) -> Finding:

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from hashlib import shake_128
 from math import inf
 from typing import Final
@@ -36,7 +37,12 @@ _REFILL_DAYS: Final = 30
 _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
-_REFRESH_SECONDS: Final = 300.0
+_EMPTY_DAYS: Final = 1 / 8
+"""With less, a service is not ready: a node demands more than a transaction then costs."""
+
+_FORECAST_SECONDS: Final = 600.0
+_BALANCE_SECONDS: Final = 120.0
+_EMPTY_SECONDS: Final = 5.0
 
 _SIGNATURE_BYTES: Final = 67
 """The size of a transaction's signature in RLP. The fee for L1 is asked without it."""
@@ -103,6 +109,12 @@ class BalanceForecaster:
     max_fee_per_gas: int
     day_limit_wei: int | None = None
 
+    def __post_init__(self) -> None:
+        self.failure: str | None = None
+        """Set by `watch_balance` while the account cannot pay for transactions."""
+        self.is_doubted = asyncio.Event()
+        """Set it to have the balance read now."""
+
     async def forecast(self, now_ms: int) -> Forecast:
         """Read balance, history and prices. Raises Unavailable or ChainError."""
         price = min(await gas_price(self.client), self.max_fee_per_gas)
@@ -137,11 +149,16 @@ def _count(uses: Iterable[GasUse]) -> int:
 async def watch_balance(
     forecaster: BalanceForecaster, clock: Clock, metrics: SendingMetrics
 ) -> None:
-    """Keep the metric up to date until cancelled, and log a warning when the balance gets low."""
-    was_low = False
+    """Keep the metric and `failure` up to date until cancelled, and warn of a low balance."""
+    was_low, forecast, renew_at = False, None, 0.0
+    client, loop = forecaster.client, asyncio.get_running_loop()
     while True:
         try:
-            forecast = await forecaster.forecast(clock.now_ms())
+            if forecast is None or loop.time() >= renew_at:
+                forecast = await forecaster.forecast(clock.now_ms())
+                renew_at = loop.time() + _FORECAST_SECONDS
+            else:
+                forecast = replace(forecast, balance_wei=await client.balance_of(forecast.account))
         except (Unavailable, ChainError) as error:
             _log.debug("balance not read", reason=error.message)
         else:
@@ -149,4 +166,11 @@ async def watch_balance(
             if forecast.is_low and not was_low:
                 _log.warning("the account needs coins", balance=str(forecast))
             was_low = forecast.is_low
-        await asyncio.sleep(_REFRESH_SECONDS)
+            is_empty = forecast.days < _EMPTY_DAYS or not forecast.balance_wei
+            unpaid = f"{forecast.account} cannot pay for transactions: it has {forecast}"
+            forecaster.failure = unpaid if is_empty else None
+        is_fine = forecast is not None and forecaster.failure is None
+        forecaster.is_doubted.clear()
+        with suppress(TimeoutError):
+            pause = client.pace(_EMPTY_SECONDS, _BALANCE_SECONDS if is_fine else _EMPTY_SECONDS)
+            await asyncio.wait_for(forecaster.is_doubted.wait(), pause)

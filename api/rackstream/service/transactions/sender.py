@@ -12,7 +12,8 @@ repeats the call that it wants to be mined, and each time the sender takes one s
    demands more. If the node rejects the old one, the replacement pays the current market price.
 3. Otherwise, a transaction with the account's next nonce is signed, stored and sent. This happens
    if none was signed yet, if another transaction used its nonce, if it reverted, or if there is a
-   gap before it.
+   gap before it. A call that was just mined is not signed again until all nodes have its block:
+   the caller may have asked one that lags.
 
 Because transactions are sent one at a time, this process never leaves a gap in the nonces. If the
 service had another account before, that account's transactions stay recorded under it.
@@ -87,7 +88,7 @@ class Sender:
     """The only sender of an account's transactions.
 
     `account` pays. `max_fee_per_gas` is in wei; at higher prices, transactions wait. `turn`
-    excludes the senders of other processes.
+    excludes the senders of other processes. `on_unpaid` is called if the account lacks coins.
     """
 
     account: SigningAccount
@@ -97,6 +98,7 @@ class Sender:
     metrics: SendingMetrics
     max_fee_per_gas: int
     turn: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
+    on_unpaid: Callable[[], None] = lambda: None
 
     def __post_init__(self) -> None:
         self._waiting: _Waiting | None = None
@@ -111,6 +113,8 @@ class Sender:
         nonce = await self.client.nonce_of(self.account.address)
         signed = await self.store.signed_with(self.account.address, nonce)
         if not signed:
+            if await self._is_just_mined(call, nonce):
+                return
             fees = await self._fees_within_limit(call)
             if fees is not None:
                 await self._sign_and_send(call, nonce, fees)
@@ -129,6 +133,14 @@ class Sender:
         else:
             await self._send(transaction)
 
+    async def _is_just_mined(self, call: Call, nonce: int) -> bool:
+        used = [
+            one.nonce
+            for one in await self.store.of(call.purpose)
+            if one.sender == self.account.address and one.nonce < nonce
+        ]
+        return bool(used) and max(used) >= await self.client.settled_nonce(self.account.address)
+
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
         """The transaction with this nonce that was sent last; after a restart, the newest.
 
@@ -146,19 +158,24 @@ class Sender:
             if sender not in nonces:
                 nonces[sender] = await self.client.nonce_of(sender)
             if transaction.nonce < nonces[sender]:
-                await self._record_outcome(transaction, is_expected=True)
+                await self._record_outcome(transaction)
 
     async def refresh_outcomes(self, purpose: str) -> None:
         """Check the recorded outcomes of a purpose again: a reorganisation may have removed their
         blocks.
         """
         for transaction in await self.store.of(purpose):
-            await self._record_outcome(transaction, is_expected=transaction.block_hash is not None)
+            await self._record_outcome(transaction)
 
-    async def _record_outcome(self, transaction: StoredTransaction, *, is_expected: bool) -> None:
-        receipt = await self.client.receipt(transaction.hash, is_expected=is_expected)
+    async def _record_outcome(self, transaction: StoredTransaction) -> None:
+        # Without a receipt, it is displaced only if its nonce was used in a block that every node
+        # had before.
+        is_used = transaction.nonce < await self.client.settled_nonce(transaction.sender)
+        was_mined = transaction.block_hash is not None
+        receipt = await self.client.receipt(transaction.hash, is_expected=was_mined)
         if receipt is None:
-            state, block_number, block_hash = TransactionState.DISPLACED, None, None
+            state = TransactionState.DISPLACED if is_used else TransactionState.PENDING
+            block_number, block_hash = None, None
         else:
             state = TransactionState.MINED if receipt.succeeded else TransactionState.REVERTED
             block_number, block_hash = receipt.block_number, Digest(receipt.block_hash)
@@ -171,7 +188,8 @@ class Sender:
             block_hash=block_hash,
             gas_used=None if receipt is None else receipt.gas_used,
         )
-        self.metrics.transaction(str(state))
+        if state is not TransactionState.PENDING:
+            self.metrics.transaction(str(state))
         # Counted once per transaction, even if a reorganisation makes it pending again.
         if receipt is not None and transaction.state is TransactionState.PENDING:
             self.metrics.paid(transaction.purpose.partition("/")[0], receipt.gas_used, receipt.cost)
@@ -271,6 +289,8 @@ class Sender:
             await self.client.send_raw(transaction.raw)
         except NodeRefused as refusal:
             reason = refusal_of(refusal.reason)
+            if reason is Refusal.INSUFFICIENT_FUNDS:
+                self.on_unpaid()
             since = now if known.refusal is None else known.since
             self._waiting = replace(known, since=since, refusal=reason)
             _log.warning(

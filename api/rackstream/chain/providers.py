@@ -1,0 +1,340 @@
+"""The nodes of a chain, as hosted providers run them. Commands and services use the same rules.
+
+- If a node cannot be reached, does not respond in time, limits requests or returns an invalid
+  response, the next one in the list is tried. A valid response is final, even if it is an error.
+- If all nodes limit requests, the request waits as long as they ask, up to PATIENCE_SECONDS in all.
+  If none can be reached, the caller gets an error within about a second.
+- The back ends of a load balancer lag, and answer for `latest` with their old state. So the head
+  never goes back for MAX_LAG, and a request that names a known block waits for a node that has it.
+- A head that is older than MAX_HEAD_AGE_SECONDS is an error, unless the chain mines on demand.
+- `check` excludes nodes of another chain and nodes that are more than MAX_LAG behind the best one,
+  and includes recovered nodes again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from rackstream.chain.block_time import MAX_LAG, MIN_SAMPLE_BLOCKS, SAMPLE_BLOCKS, BlockTime, Span
+from rackstream.chain.node import Node, Result, integer, is_behind
+from rackstream.chain.views import Block
+from rackstream.clock import SystemClock
+from rackstream.errors import (
+    BlockMissing,
+    ChainBehind,
+    ChainRateLimited,
+    ChainStuck,
+    ChainTimeout,
+    ChainUnavailable,
+    EventsUnavailable,
+    NodeRefused,
+    RackstreamError,
+    Unavailable,
+    WrongChain,
+)
+from rackstream.types import LOCAL_CHAIN_ID
+
+ATTEMPTS = 3
+PATIENCE_SECONDS = 30.0
+MAX_HEAD_AGE_SECONDS: Final = 120
+
+LAG_PAUSES = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
+"""Seconds between attempts to read a block that the nodes do not have yet."""
+
+_MEASURE_SECONDS: Final = 600.0
+"""The pause between two measurements of the block time, which a chain's upgrade can change."""
+
+_SHARED_HEAD_SECONDS: Final = 0.5
+"""The time for which all reads of a process use the same head."""
+
+# Errors after which the next node is tried.
+_FAILURES = (ChainUnavailable, ChainTimeout, ChainRateLimited, ChainStuck, WrongChain)
+
+
+class Providers:
+    """The nodes at `urls`, preferred in this order. `on_switch` gets the previous and the new node.
+
+    `newest` is the number of the newest block that is known to exist.
+    """
+
+    def __init__(
+        self,
+        urls: Sequence[str],
+        chain_id: int,
+        timeout_seconds: float,
+        on_switch: Callable[[Node, Node], None] | None,
+    ) -> None:
+        self.chain_id = chain_id
+        # With several nodes, the next one is tried instead of repeating the request.
+        attempts = ATTEMPTS if len(urls) == 1 else 1
+        self.nodes = tuple(
+            Node(url, chain_id=chain_id, timeout_seconds=timeout_seconds, attempts=attempts)
+            for url in urls
+        )
+        self._reported = self.nodes[0]
+        self._on_switch = on_switch
+        # The local chain is a single node. It can be reset to an earlier block, and only its
+        # pending block has the time of a moved clock.
+        self.is_public = chain_id != LOCAL_CHAIN_ID
+        self.newest = -1
+        self._head: Block | None = None
+        # When `newest` was last confirmed, and `_head` was last read and last changed.
+        self._confirmed_at = self._read_at = self._changed_at = 0.0
+        self._block_time = BlockTime()
+        self._measure_at = 0.0
+
+    async def close(self) -> None:
+        """Close the connections. They may not be used afterwards."""
+        for node in self.nodes:
+            await node.close()
+
+    def pace(self, local_seconds: float, public_seconds: float | None = None) -> float:
+        """The pause of a loop that polls. Providers bill each request, so it is longer on a public
+        chain: by default, a block's time."""
+        if not self.is_public:
+            return local_seconds
+        return public_seconds or max(local_seconds, float(self._block_time.seconds))
+
+    # -- the head ---------------------------------------------------------------------------------
+
+    async def head(self) -> Block:
+        """The newest block that any node has shown. Raises ChainStuck if that is too old."""
+        head = self._head
+        is_fresh = self.is_public and time.monotonic() < self._read_at + _SHARED_HEAD_SECONDS
+        if head is None or head.number < self.newest or not is_fresh:
+            head = await self._ask(self._head_of)
+            if head.number < self._saw(head.number):
+                is_known = self._head is not None and self._head.number == self.newest
+                head = self._head if self._head and is_known else await self._block(self.newest)
+            self._read_at = time.monotonic()
+            if head != self._head:
+                self._head, self._changed_at = head, self._read_at
+        return head
+
+    @property
+    def head_age_seconds(self) -> float:
+        """The age of the last head that was read; NaN before the first."""
+        return float("nan") if self._head is None else self._age_of(self._head)
+
+    def _age_of(self, head: Block) -> float:
+        """By its timestamp, or by how long it has not changed: the chain's clock may be ahead."""
+        is_known = self._head is not None and self._head.hash == head.hash
+        unchanged = time.monotonic() - self._changed_at if is_known else 0
+        return max(SystemClock().now() - head.time, unchanged)
+
+    async def _head_of(self, node: Node) -> Block:
+        head = await node.request("eth_getBlockByNumber", ["latest", False], decode_block)
+        if head is None:
+            raise ChainUnavailable(node.url, "it has no block")
+        age = int(self._age_of(head))
+        if self.is_public and age > MAX_HEAD_AGE_SECONDS and not await node.mines_on_demand():
+            raise ChainStuck(node.host, head.number, age, MAX_HEAD_AGE_SECONDS)
+        return head
+
+    def _saw(self, number: int) -> int:
+        """Note a node's newest block, and return `newest`. A higher one that no node confirms for
+        MAX_LAG is forgotten: a reorganisation has removed it."""
+        now = time.monotonic()
+        is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
+        if number >= self.newest or is_forgotten:
+            self.newest, self._confirmed_at = number, now
+        return self.newest
+
+    async def _block(self, which: int | str) -> Block:
+        block = await self._read_block(
+            which, "eth_getBlockByNumber", [tag(which), False], decode_block
+        )
+        if block is None:
+            raise NodeRefused("eth_getBlockByNumber", -32001, f"no block {which}")
+        if which == "latest":
+            self._saw(block.number)
+        return block
+
+    async def block_time(self) -> BlockTime:
+        """The chain's block time, measured over its newest blocks."""
+        if self.is_public and time.monotonic() >= self._measure_at:
+            newest = self._head or await self._block("latest")
+            # The genesis block's time is arbitrary.
+            first = max(newest.number - SAMPLE_BLOCKS, 1)
+            if newest.number - first >= MIN_SAMPLE_BLOCKS:
+                self._block_time = BlockTime.between(await self._block(first), newest)
+                self._measure_at = time.monotonic() + _MEASURE_SECONDS
+        return self._block_time
+
+    async def blocks_in(self, span: Span) -> int:
+        """The number of this chain's blocks in a duration."""
+        return (await self.block_time()).blocks_in(span)
+
+    async def lag_blocks(self) -> int:
+        """The number of newest blocks that a usable node may not have yet."""
+        return await self.blocks_in(MAX_LAG) if self.is_public else 0
+
+    # -- requests ---------------------------------------------------------------------------------
+
+    async def request(self, method: str, parameters: Sequence[object]) -> Any:
+        """Send a JSON-RPC request to the first node that works.
+
+        Repeating it with another node is safe: requests only read, or send a signed transaction.
+
+        Raises:
+            ContractReverted, NodeRefused: The response is an error.
+            ChainUnavailable, ChainTimeout, ChainRateLimited, WrongChain: No node returned a valid
+                response.
+        """
+        return await self._read(method, parameters, lambda result: result)
+
+    async def _read(
+        self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
+    ) -> Result:
+        """Send a request; returns its result, decoded by `read`."""
+        return await self._ask(lambda node: node.request(method, parameters, read))
+
+    async def _read_block(
+        self,
+        block: int | str,
+        method: str,
+        parameters: Sequence[object],
+        read: Callable[[Any], Result],
+    ) -> Result:
+        """Send a request that names `block`. If the block is known to exist, wait for a node that
+        has it.
+        """
+        if isinstance(block, str) or block > self.newest or not self.is_public:
+            return await self._read(method, parameters, read)
+
+        async def ask(node: Node) -> Result:
+            try:
+                result = await node.request(method, parameters, read)
+            except NodeRefused as refusal:
+                if is_behind(refusal.reason):
+                    raise BlockMissing(node.host, block) from refusal
+                raise
+            if result is None:
+                raise BlockMissing(node.host, block)
+            return result
+
+        return await self._ask(ask)
+
+    async def _ask(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
+        return await self._patiently(lambda: self._try_nodes(ask))
+
+    async def _patiently(
+        self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
+    ) -> Result:
+        """Repeat an attempt while the nodes lag or limit requests."""
+        lag_pauses, waited = iter(LAG_PAUSES if outwaits_lag else ()), 0.0
+        while True:
+            try:
+                return await attempt()
+            except BlockMissing:
+                if (pause := next(lag_pauses, None)) is None:
+                    raise
+            except ChainRateLimited as limited:
+                # The requests that waited must not all return at once.
+                pause = limited.retry_seconds + random.random() / 2  # noqa: S311
+                if (waited := waited + pause) > PATIENCE_SECONDS:
+                    raise
+            await asyncio.sleep(pause)
+
+    async def _try_nodes(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
+        """The result of `ask` for the first node that works."""
+        failures: list[RackstreamError] = []
+        for node in self._usable():
+            try:
+                answer = await ask(node)
+            except (EventsUnavailable, BlockMissing) as failure:
+                # The node is still good for everything else.
+                failures.append(failure)
+            except _FAILURES as failure:
+                node.failure = failure
+                failures.append(failure)
+                self._report_switch()
+            else:
+                node.failure = None
+                return answer
+        try:
+            raise _preferred(failures)
+        finally:
+            # The error's traceback refers to this list: without it, both are freed at once.
+            failures.clear()
+
+    async def check(self) -> None:
+        """Examine every node; exclude those that are unavailable, behind or on another chain.
+
+        Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
+        """
+        answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
+        best = max((one for one in answers if isinstance(one, int)), default=-1)
+        limit = MAX_LAG.min_blocks
+        if any(isinstance(one, int) and best - one > limit for one in answers):
+            with suppress(RackstreamError):
+                limit = await self.blocks_in(MAX_LAG)
+        for node, number in zip(self.nodes, answers, strict=True):
+            if isinstance(number, int):
+                behind = best - number
+                node.failure = ChainBehind(node.host, behind, limit) if behind > limit else None
+        self._report_switch()
+        if best < 0:
+            # Not `node.failure`: a request that succeeded meanwhile has cleared it.
+            raise _preferred([one for one in answers if not isinstance(one, int)])
+        self._saw(best)
+
+    @property
+    def node(self) -> Node:
+        """The node in use."""
+        return self._usable()[0]
+
+    def _usable(self) -> list[Node]:
+        """The usable nodes in order of preference: as configured, but failed ones last."""
+        known = [node for node in self.nodes if not isinstance(node.failure, ChainBehind)]
+        return sorted(known, key=lambda node: node.failure is not None) or list(self.nodes)
+
+    def _report_switch(self) -> None:
+        before, self._reported = self._reported, self.node
+        if before is not self._reported and self._on_switch is not None:
+            self._on_switch(before, self._reported)
+
+
+async def _newest_block(node: Node) -> int | RackstreamError:
+    """The node's newest block number, or the error, which is also stored as its failure."""
+    try:
+        return await node.newest_block()
+    except (*_FAILURES, NodeRefused) as failure:
+        node.failure = failure
+        return failure
+
+
+def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
+    """The error to raise: preferably a temporary one, because then a retry may succeed. Nodes
+    without old events will hardly get them; a node that lags will soon catch up.
+    """
+    return min(
+        failures,
+        key=lambda one: (
+            not isinstance(one, Unavailable),
+            isinstance(one, EventsUnavailable),
+            not isinstance(one, BlockMissing | ChainRateLimited),
+        ),
+    )
+
+
+def tag(block: int | str) -> str:
+    """A block's number or name as a parameter of JSON-RPC."""
+    return hex(block) if isinstance(block, int) else block
+
+
+def decode_block(answer: Any) -> Block | None:
+    if answer is None:
+        return None
+    return Block(
+        integer(answer["number"]),
+        integer(answer["timestamp"]),
+        bytes.fromhex(answer["hash"].removeprefix("0x")),
+        bytes.fromhex(answer["parentHash"].removeprefix("0x")),
+        integer(answer.get("baseFeePerGas", "0x0")),
+    )

@@ -1,0 +1,224 @@
+"""`rackstream backup` and `restore`: everything of a machine that cannot be rebuilt, in one file.
+
+A backup is a tar file with a dump of each database, and the member `secrets`: the private keys, the
+small files, and the dumps' hashes. That is encrypted with AES-GCM, under `keys/backup.password`.
+
+A restore replaces the databases, and adds the files and keys that are missing. What exists is newer
+than the backup, and stays. The services deal with what happened since (docs/live.md).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+import tarfile
+import time
+from collections.abc import Callable
+from hashlib import sha256
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Final
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from rackstream.chain import deployments
+from rackstream.chain.contracts import InferencePayments
+from rackstream.chain.platform import Platform
+from rackstream.config_files import read_text, sha256_of
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import ConfigurationError
+from rackstream.formatting import price, utc
+from rackstream.hosting import programs, status
+from rackstream.hosting.config import Config, read
+from rackstream.hosting.gas import REFILLS_FILE
+from rackstream.hosting.keystores import (
+    API_KEY_FILE,
+    NEXT,
+    REPLACED,
+    ensure_key,
+    keystore_of,
+    write_private,
+)
+from rackstream.hosting.own_platform import is_revoked
+from rackstream.hosting.postgres import Postgres
+from rackstream.hosting.serve import paused
+from rackstream.kit.cli import accounts
+from rackstream.kit.cli.connection import open_platform
+
+PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
+
+_FORMAT: Final = b"rackstream backup 1"
+_NONCE_BYTES: Final = 12
+
+
+def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
+    """Write a backup while the services run. An interrupted one leaves no file."""
+    folder = config.path.parent
+    if not (password := folder / PASSWORD_FILE).exists():
+        write_private(password, secrets.token_urlsafe(32) + "\n")
+        say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
+    files = [
+        *(config.path, config.path.with_name("rackstream.env"), config.manifest, config.fleet),
+        *(config.data / REFILLS_FILE, config.keys / API_KEY_FILE),
+        *(sale.api_key_file for sale in config.sales if sale.api_key_file),
+        deployments.path_of(config.records, config.chain_id),
+    ]
+    names = {os.path.relpath(file, folder): file for file in files if file.exists()}
+    for name in [name for name in names if name.startswith("..")]:
+        say(f"{names.pop(name)} is outside the folder, and not in the backup.")
+    for name in config.services.keys() - {"agent", "web", *programs.embedded(config)}:
+        say(f"The {name} has a database server of its own, which is not in the backup.")
+    content: dict[str, Any] = {
+        "at": int(time.time()),
+        "config": config.path.name,
+        "files": {name: file.read_text(encoding="utf-8") for name, file in names.items()},
+        "keys": {
+            str(file.relative_to(config.keys).with_suffix("")): accounts.unlock(
+                file.stem, file
+            ).hex()
+            for file in config.keys.rglob("*.json")
+            if accounts.password_file_of(file).exists()
+        },
+    }
+    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    config.data.mkdir(mode=0o700, exist_ok=True)
+    with (
+        TemporaryDirectory(dir=target.parent) as name,
+        programs.postgres_of(config).running() as postgres,
+    ):
+        work = Path(name)
+        # The web pages' index is read from the chain again.
+        databases = [database for database in postgres.databases() if database != "web"]
+        for database in databases:
+            postgres.dump(database, work / database)
+        content["dumps"] = {database: sha256_of(work / database).hex() for database in databases}
+        nonce = secrets.token_bytes(_NONCE_BYTES)
+        sealed = _cipher(password).encrypt(nonce, json.dumps(content).encode(), _FORMAT)
+        (work / "secrets").write_bytes(nonce + sealed)
+        with (work / "new.tar").open("wb") as file:
+            with tarfile.open(fileobj=file, mode="w") as archive:
+                for member in ("secrets", *databases):
+                    archive.add(work / member, member)
+            file.flush()
+            os.fsync(file.fileno())
+        (work / "new.tar").chmod(0o600)
+        (work / "new.tar").replace(target)
+    write_private(config.data / status.BACKUP_FILE, str(target.resolve()))
+    say(f"Wrote {target}. Copy it to another machine.")
+
+
+async def restore(
+    source: Path,
+    password: Path,
+    folder: Path,
+    ask: Callable[[], object],
+    say: Callable[[str], None],
+) -> int:
+    """Restore into `folder`. Returns the most that was lost, in 10⁻⁶ dollars."""
+    with TemporaryDirectory(dir=folder) as name:
+        work = Path(name)
+        content = _unpack(source, password, work)
+        say(f"The backup is of {utc(content['at'])}. Later receipts and samples are lost.")
+        say("No other machine may still run with these keys.")
+        ask()
+        for file, text in {**content["files"], PASSWORD_FILE: read_text(password)}.items():
+            if not (path := folder / file).exists():
+                path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+                write_private(path, text)
+        config = read(folder / content["config"])
+        platform = await open_platform(config.connection, "code", say)
+        try:
+            await platform.client.catch_up()
+            await _restore_keys(config, platform, content["keys"], say)
+            with paused(config):
+                bound = await _loss_bound(config, platform)
+                _restore_databases(config, {name: work / name for name in content["dumps"]})
+        finally:
+            await platform.client.close()
+    say(
+        f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
+        " twice. Next: `rackstream apply`, and `rackstream serve` unless it runs."
+    )
+    return bound
+
+
+def _cipher(password: Path) -> AESGCM:
+    """The password has 256 random bits, so it needs no stretching."""
+    return AESGCM(sha256(read_text(password).strip().encode()).digest())
+
+
+def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
+    """Extract and verify a backup. Returns the content of `secrets`."""
+    cipher = _cipher(password)
+    try:
+        with tarfile.open(source) as archive:
+            archive.extractall(work, filter="data")
+        sealed = (work / "secrets").read_bytes()
+        content = json.loads(cipher.decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], _FORMAT))
+    except (tarfile.TarError, FileNotFoundError, InvalidTag, ValueError):
+        raise ConfigurationError(
+            f"{source} is damaged, or {password} is not its password"
+        ) from None
+    for database, digest in content["dumps"].items():
+        if not (work / database).exists() or sha256_of(work / database).hex() != digest:
+            raise ConfigurationError(f"{source} is damaged: the dump of {database} has changed")
+    return dict(content)
+
+
+async def _restore_keys(
+    config: Config, platform: Platform, keys: dict[str, str], say: Callable[[str], None]
+) -> None:
+    """Add the missing keys, except those that were replaced since the backup."""
+    if "owner" in keys:
+        ensure_key(config.keys, "owner", bytes.fromhex(keys["owner"]))
+    owner = accounts.find_signer(str(config.connection.account)).address
+    for name, secret in keys.items():
+        keystore, address = keystore_of(config.keys, name), Signer(bytes.fromhex(secret)).address
+        if address in map(accounts.address_in, config.keys.rglob("*.json")):
+            continue
+        # An old key that waits for its successor is revoked, but still signs.
+        is_current = "/" not in name and name + NEXT not in keys
+        if keystore.exists() or (is_current and await is_revoked(platform, owner, address)):
+            if not keystore.exists():
+                say(f"The key {name} was replaced since: `rackstream key replace` makes a new one.")
+            keystore = keystore_of(config.keys / REPLACED, f"{name}-{address}")
+        ensure_key(keystore.parent, keystore.stem, bytes.fromhex(secret))
+    if not keystore_of(config.keys, "session").exists():
+        (config.keys / API_KEY_FILE).unlink(missing_ok=True)
+
+
+async def _loss_bound(config: Config, platform: Platform) -> int:
+    """The most that customers can owe the gateway: each its locks, and its credit or balance."""
+    if "gateway" not in config.services:
+        return 0
+    payments = platform.get(InferencePayments)
+    credit = int(programs.setting_of(config, "gateway", "credit_usd6"))
+    names, start = ["Deposited", "Credited", "Refunded", "Locked"], platform.block_of(payments.ABI)
+    events = [event async for event in payments.newest_first(names, from_block=start)]
+    own = set(map(accounts.address_in, config.keys.rglob("gateway*.json")))
+    locks = {
+        (event.fields["payer"], event.fields["key"], event.fields["gateway"])
+        for event in events
+        if event.name == "Locked" and event.fields["gateway"] in own
+    }
+    balances = [
+        (await payments.account(payer)).balance_usd6 for payer in payments.payers_in(events)
+    ]
+    locked = [(await payments.channel(*lock)).locked_usd6 for lock in locks]
+    return sum(min(balance, credit) for balance in balances) + sum(locked)
+
+
+def _restore_databases(config: Config, dumps: dict[str, Path]) -> None:
+    """Build a new server, and only then put it in the place of the old one, which is kept."""
+    now = time.time()
+    data, new = config.data / "postgres", config.data / f"postgres-new-{int(now)}"
+    with Postgres(new).running() as postgres:
+        for database, dump in dumps.items():
+            # No earlier number is as high: fewer rows are written than milliseconds pass.
+            postgres.load(database, dump, first_number=int(now * 1_000))
+    write_private(config.data / programs.RESTORED_FILE, str(int(time.time())))
+    if data.exists():
+        data.rename(config.data / f"postgres-before-{int(now)}")
+    new.rename(data)

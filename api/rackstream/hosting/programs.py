@@ -1,0 +1,126 @@
+"""The services of `rackstream.toml` as programs: their settings, addresses and databases."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from rackstream.chain import deployments
+from rackstream.hosting.config import SERVICES, Config, read, variable_of
+from rackstream.hosting.keystores import keystore_of, newest_of
+from rackstream.hosting.postgres import Postgres
+from rackstream.kit.cli.accounts import password_file_of
+from rackstream.kit.processes import Program, is_answering
+
+RESTORED_FILE: Final = "restored"
+"""In the data folder: the Unix second of the last restore."""
+
+_READY_SECONDS: Final = 120.0
+
+
+def urls_of(config: Config) -> dict[str, str]:
+    """The addresses of the services that have a port."""
+    return {
+        name: _url(config, name) for name in config.services if setting_of(config, name, "port")
+    }
+
+
+def embedded(config: Config) -> list[str]:
+    """The services whose database is in the machine's own PostgreSQL."""
+    names = (name for name in config.services if name != "agent")
+    return [name for name in names if not setting_of(config, name, "database_url")]
+
+
+def postgres_of(config: Config) -> Postgres:
+    return Postgres(config.data / "postgres")
+
+
+def adopt_settings(path: Path, module: str) -> None:
+    """Give this process the file's settings of a program, for `rackstream MODULE check`."""
+    config = read(path)
+    variables = {
+        "RACKSTREAM_CHAIN_ID": str(config.chain_id),
+        "RACKSTREAM_RPC_URL": config.rpc_url,
+        "RACKSTREAM_DEPLOYMENTS_DIR": str(config.records),
+    }
+    for name in (name for name in config.services if SERVICES[name].module == module):
+        variables = dict(program_of(config, name, None).environment)
+    os.environ.update(variables | os.environ)
+
+
+def program_of(config: Config, name: str, database_url: str | None) -> Program:
+    urls = urls_of(config)
+    settings = {**_derived(config, name, urls), **config.services[name]}
+    if database_url is not None:
+        settings["database_url"] = database_url
+    variables = {variable_of(name, setting): value for setting, value in settings.items()}
+    return Program(
+        name,
+        [sys.executable, "-m", f"rackstream.{SERVICES[name].module}"],
+        # A service's own variable outranks the file, so that secrets can stay out of it.
+        {**variables, **os.environ},
+        config.data / "logs" / f"{name}.log",
+        partial(is_answering, f"{urls[name]}/livez") if name in urls else lambda: True,
+        _READY_SECONDS,
+        config.path.parent,
+    )
+
+
+def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
+    """The settings that follow from the rest of the file, if the service has them."""
+    keystore = keystore_of(config.keys, name)
+    record = deployments.load(config.records, config.chain_id)
+    own_reporter = [urls["reporter"]] if "reporter" in urls else []
+    settings = {
+        "chain_id": str(config.chain_id),
+        "rpc_urls": config.rpc_url,
+        "deployments_dir": str(config.records),
+        "oracle": str(record.address_of("MetricsOracle")),
+        "cluster_id": str(config.gpus.cluster_id),
+        "reporters": ",".join([*own_reporter, *config.reporters]),
+        "keystore": str(keystore),
+        "keystore_password_file": str(password_file_of(keystore)),
+        "data_dir": str(config.data / name),
+        "fleet": str(config.fleet),
+    }
+    if (following := newest_of(config.keys, name)) != keystore:
+        # A key that is being replaced gets no more coins.
+        settings["transmitter_keystore"] = str(following)
+        settings["transmitter_keystore_password_file"] = str(password_file_of(following))
+    if (restored := config.data / RESTORED_FILE).exists():
+        # An agent numbers fewer batches than milliseconds pass.
+        second = int(restored.read_text(encoding="utf-8"))
+        settings |= {"restored_at": str(second), "first_sequence": str(int(time.time() * 1_000))}
+    if name == "gateway" and "web" in urls:
+        settings["cors_origins"] = urls["web"]
+    if name == "web" and "gateway" in urls:
+        settings["gateway_url"] = urls["gateway"]
+    if name == "keeper" and config.platform is None:
+        settings["turn_s"] = "0"
+    if config.services[name].get("source") == "self-made":
+        settings |= {
+            "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),
+            "silent_until_ms": str(int(time.time() * 1_000)),
+            "loop": "true",
+            "idle_watts": str(config.cluster.spec["gpuIdlePowerWatts"]),
+            "peak_watts": str(config.cluster.spec["gpuMaxPowerWatts"]),
+        }
+    known = SERVICES[name].settings.model_fields
+    return {setting: value for setting, value in settings.items() if setting in known}
+
+
+def setting_of(config: Config, name: str, setting: str) -> str:
+    """A setting as the service will see it; empty if it has no value."""
+    default = SERVICES[name].settings.model_fields[setting].default
+    stated = config.services[name].get(setting, "" if default is None else str(default))
+    return os.environ.get(variable_of(name, setting), stated)
+
+
+def _url(config: Config, name: str) -> str:
+    host = setting_of(config, name, "host")
+    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104
+    return f"http://{f'[{host}]' if ':' in host else host}:{setting_of(config, name, 'port')}"

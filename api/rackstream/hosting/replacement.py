@@ -1,0 +1,196 @@
+"""`rackstream key replace`: replaces one of the machine's keys, which may be stolen.
+
+1. Show what that does, and ask.
+2. Revoke the key on chain, as if it were a session key. By this mark, `restore` knows that a key in
+   an older backup was replaced.
+3. Save what depends on the key: uncollected charges, coins, an owner's roles and shares.
+4. Create the new key. `apply` then funds and registers it (`successors.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.contracts import InferencePayments
+from rackstream.chain.plan import Plan, Step
+from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.errors import ConfigurationError, RackstreamError
+from rackstream.features.clusters import gpu_manifests
+from rackstream.features.clusters.template import line
+from rackstream.features.platform.rollout import ROLES
+from rackstream.formatting import coins, price
+from rackstream.hosting import gas, programs
+from rackstream.hosting.config import Config, variable_of
+from rackstream.hosting.keystores import (
+    API_KEY_FILE,
+    NEXT,
+    ensure_key,
+    keystore_of,
+    newest_of,
+    retire,
+    write_private,
+)
+from rackstream.hosting.own_platform import admit_owner
+from rackstream.hosting.serve import paused
+from rackstream.kit.cli.accounts import address_in, find_signer
+from rackstream.kit.cli.run import Run, ask_to_sign
+from rackstream.kit.processes import free_ports
+from rackstream.store.database import Database
+from rackstream.store.voucher_collections import CollectionStore
+from rackstream.types import UINT256_MAX, Address
+
+_UNAFFECTED: Final = "Customers and uncollected charges are not affected."
+
+_TERMS: Final = {
+    "session": "The API key in keys/ stops working, and its uncollected charges are lost. Other"
+    " customers are not affected.",
+    "keeper": _UNAFFECTED,
+    "gas": f"{_UNAFFECTED} This week's refills still count against the cap.",
+    "reporter": f"{_UNAFFECTED} The old key signs reports for another day. Whoever has it can"
+    " forfeit your bond, also later.",
+    "agent": f"{_UNAFFECTED} The old key signs samples for up to two more hours. The switch counts"
+    " as a minute of downtime.",
+    "gateway": "Every API key and voucher of your customers stops working, and their receipts can"
+    " no longer be fetched. They keep their balances, and must authorise new keys for the new"
+    " address. Ask them to revoke the old ones: whoever has this key can collect what they signed.",
+    "owner": f"{_UNAFFECTED} Roles, shares, dollars and coins go to the new account. The old one"
+    " stays the issuer for 14 days, and keeps a platform's treasury, the reporter's bond, deposits"
+    " and unclaimed income. The reporter's key and the API key are replaced too.",
+}
+
+_FOLLOWERS: Final = {"gateway": ("session",), "owner": ("session", "reporter")}
+"""The keys that are bound to a key, and are replaced with it."""
+
+_RESTARTING: Final = ("keeper", "reporter", "gateway", "owner")
+
+_COLLECTING_SECONDS: Final = 120
+_TRANSFER_GAS: Final = 100_000
+"""Left behind, so that the transfer of all other coins can be paid for."""
+
+
+async def replace_key(run: Run, config: Config, name: str, to: str | None) -> None:
+    """`to` is the alias of the new owner; by default a new key."""
+    known = {"owner", *config.signers}
+    if config.platform is None and "gateway" in known:
+        known.add("session")
+    if name not in known:
+        raise ConfigurationError(f"{config.path.name} describes no such key", value=name)
+    if name == "owner" and to is None and config.account != "keys/owner.json":
+        raise ConfigurationError("the owner is an account of yours: name the new one with --to")
+    run.warn(_TERMS[name])
+    if name == "gateway":
+        due = price(await _collect(config, 0))
+        run.warn(f"Sales stop first, and {due} are collected. What cannot be collected is lost.")
+    if run.mode.dry_run:
+        return
+    if run.asks:
+        ask_to_sign()
+    run.asks = False
+    names = [one for one in (*_FOLLOWERS.get(name, ()), name) if one in known]
+    with paused(config) if name in _RESTARTING else nullcontext():
+        if name == "gateway" and (lost := await _collect(config, _COLLECTING_SECONDS)):
+            run.warn(f"warning: {price(lost)} could not be collected")
+        for one in names:
+            if one != "owner":
+                await _renew(run, config, one)
+        if name == "owner":
+            await _hand_over(run, config, to)
+    run.say("The key is replaced. Make a new backup: `rackstream backup`.")
+
+
+async def _renew(run: Run, config: Config, name: str) -> None:
+    keys, old = config.keys, newest_of(config.keys, name)
+    if old.exists():
+        key, payments = address_in(old), run.platform.get(InferencePayments)
+        gateway = keystore_of(keys, "gateway")
+        at = address_in(gateway) if name == "session" and gateway.exists() else key
+        await run.send(Plan.of(payments.step("revoke", key, at, text=f"Revoke the key {key}.")))
+        # A thief may be faster.
+        with suppress(RackstreamError):
+            await _sweep(run, str(old), run.address)
+    if name == "session":
+        (keys / API_KEY_FILE).unlink(missing_ok=True)
+    waits = name in ("reporter", "agent") and keystore_of(keys, name).exists()
+    retire(keys, name + NEXT if waits else name)
+    new = ensure_key(keys, name + NEXT if waits else name)
+    if name == "agent":
+        # The agents of other machines stay.
+        agents = {gpu.agent for gpu in config.gpus}
+        own = set(map(address_in, keys.rglob("agent*.json"))) if len(agents) > 1 else agents
+        gpus = (replace(gpu, agent=new) if gpu.agent in own else gpu for gpu in config.gpus)
+        gpu_manifests.write(config.manifest, GpuSet(config.gpus.cluster_id, gpus))
+
+
+async def _sweep(run: Run, account: str, to: Address) -> None:
+    client, signer = run.platform.client, find_signer(account)
+    wei = await client.balance_of(signer.address) - _TRANSFER_GAS * await gas.wei_per_gas(client)
+    if wei > 0:
+        await signer.send(client, Step(to, b"", "", wei=wei))
+        run.warn(f"Sent {coins(wei)} coins from {signer.address} to {to}.")
+
+
+async def _hand_over(run: Run, config: Config, to: str | None) -> None:
+    """Move what the owner holds to a new account. A repeated run sends only the rest."""
+    platform, old, cluster_id = run.platform, run.address, config.gpus.cluster_id
+    authority, grants, renouncements = platform.authority, [], []
+    new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
+    if new == old:
+        raise ConfigurationError(f"{new} is the owner already")
+    if config.platform is None:
+        await admit_owner(run, new)
+    operator = roles.over(roles.OPERATOR, cluster_id)
+    for role in (operator, roles.KYC_PROVIDER_ROLE, roles.REPLACEMENT_ROLE, *ROLES.values()):
+        is_held, delay = await authority.read("hasRole", role, old)
+        if is_held:
+            grants.append(authority.encode("grantRole", role, new, delay))
+            renouncements.append(authority.encode("renounceRole", role, old))
+    steps = []
+    for token, what in (
+        (await platform.share(cluster_id), "shares"),
+        (platform.stablecoin, "dollars"),
+    ):
+        if amount := await token.balance_of(old):
+            steps.append(token.step("transfer", new, amount, text=f"Move your {what} to {new}."))
+    if (
+        config.platform is None
+        and await (coin := platform.contract("TestUsd")).read("owner") == old
+    ):
+        steps.append(coin.step("configureMinter", new, UINT256_MAX, text=f"Let {new} mint."))
+    if grants:
+        calls = grants + renouncements
+        steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
+    await run.send(Plan(steps))
+    await _sweep(run, str(config.connection.account), new)
+    retire(config.keys, "owner")
+    text, account = (
+        config.path.read_text(encoding="utf-8"),
+        line("account", to or "keys/owner.json"),
+    )
+    write_private(config.path, re.sub(r"(?m)^account *=.*", lambda _: account, text, count=1))
+
+
+async def _collect(config: Config, seconds: int) -> int:
+    """Let the gateway collect all that it can, without selling. Returns what is still due."""
+    with programs.postgres_of(config).running() as postgres:
+        url = programs.setting_of(config, "gateway", "database_url") or postgres.url("gateway")
+        database, gateway = Database(url), programs.program_of(config, "gateway", url)
+        hurried = {"port": free_ports(1)[0], "collect_s": 1, "collect_least_usd6": 1}
+        changed = {variable_of("gateway", name): str(value) for name, value in hurried.items()}
+        gateway.environment = {**gateway.environment, **changed}
+        try:
+            await database.migrate()
+            store = CollectionStore(database)
+            if seconds and await store.due_usd6():
+                gateway.launch()
+            for _ in range(seconds):
+                if gateway.is_alive() and await store.due_usd6():
+                    await asyncio.sleep(1)
+            return await store.due_usd6()
+        finally:
+            gateway.stop()
+            await database.close()

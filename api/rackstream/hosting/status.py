@@ -1,0 +1,159 @@
+"""`rackstream status`: the state of a machine, with the remedy for each problem.
+
+The services' lines are their own `/readyz` and `/metrics`, which the alert rules read too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import shutil
+import time
+from typing import Final
+
+import httpx
+from prometheus_client.parser import text_string_to_metric_families
+
+from rackstream.chain import deployments
+from rackstream.chain.client import ChainClient
+from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.errors import RackstreamError
+from rackstream.formatting import SECONDS_A_DAY, coins, price, utc
+from rackstream.hosting import gas, programs
+from rackstream.hosting.config import SERVICES, Config
+from rackstream.hosting.keystores import keystore_of
+from rackstream.kit.cli.accounts import address_in
+from rackstream.service.health import disk_failure
+from rackstream.service.preflight.findings import Finding, bad, good, noted
+from rackstream.tls import tls_context
+from rackstream.types import Epoch
+
+BACKUP_FILE: Final = "last-backup"
+"""In the data folder: the last backup's path. The file's own time is that backup's."""
+
+_BACKUP_DAYS: Final = 2
+_REPORT_SECONDS: Final = 900
+"""A report is late this long after its hour, as in the alert RackstreamReportLate."""
+
+_REMEDIES: Final = {
+    "chain": "add a second provider to rpcUrl, after a comma, and restart `rackstream serve`",
+    "balance": "`rackstream apply` sends it coins from your account",
+    "disk": "free some space: `du -sh var/*` shows what takes it",
+    "servers": "start the model server, then `rackstream gateway check`",
+    "fleet": "`rackstream apply`",
+    "registered": "`rackstream apply`",
+}
+"""By check. For the others, the service's own `check` finds the cause."""
+
+
+def platform_of(config: Config) -> Platform:
+    """The deployment, through a client that refuses an old head. The caller closes that."""
+    record = deployments.load(config.records, config.chain_id)
+    urls, origin = config.connection.urls, record.origin
+    return Platform(
+        ChainClient(*urls, chain_id=config.chain_id, origin=origin, is_following=True), record
+    )
+
+
+async def examine(config: Config) -> list[Finding]:
+    platform = platform_of(config)
+    try:
+        machine, chain = await asyncio.gather(of_machine(config), of_chain(config, platform))
+        return machine + chain
+    finally:
+        await platform.client.close()
+
+
+async def of_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
+    """Services, disk and backup. The web pages' readiness costs requests to the node, so it is
+    asked only if `is_thorough`."""
+    async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
+        services = await asyncio.gather(
+            *(
+                _service(config, http, name, is_thorough or name != "web")
+                for name in config.services
+            )
+        )
+    folder = config.data if config.data.exists() else config.path.parent
+    disk = good("disk", f"{shutil.disk_usage(folder).free / 10**9:,.1f} GB free")
+    if failure := disk_failure(folder):
+        disk = bad("disk", failure, _REMEDIES["disk"])
+    return [*(finding for findings in services for finding in findings), disk, _backup(config)]
+
+
+async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: bool) -> list[Finding]:
+    if (url := programs.urls_of(config).get(name)) is None:
+        return [noted(name, f"is not watched: give it a port in [{name}]")]
+    try:
+        failures = (await http.get(f"{url}/{'readyz' if asks else 'livez'}")).json().get("failures")
+        metrics = (await http.get(f"{url}/metrics")).text if name in gas.WEEKLY_GAS else ""
+        samples = [
+            one for family in text_string_to_metric_families(metrics) for one in family.samples
+        ]
+    except (httpx.HTTPError, ValueError):
+        return [bad(name, f"does not answer at {url}", "`rackstream serve` starts it")]
+    if not isinstance(failures, dict):
+        failures = {"chain" if name == "web" else name: text for text in failures or ()}
+    check = f"`rackstream {SERVICES[name].module} check`, and read var/logs/{name}.log"
+    findings = [bad(name, text, _REMEDIES.get(key, check)) for key, text in failures.items()]
+    days = next((one.value for one in samples if one.name.endswith("_balance_days")), math.inf)
+    ready = f"ready, with gas for {days:,.1f} days" if math.isfinite(days) else "ready"
+    findings = findings or [
+        bad(name, ready, _REMEDIES["balance"]) if days < 1 else good(name, ready)
+    ]
+    for one in samples:
+        if one.name == "rackstream_gateway_uncollected_usd6":
+            findings.append(good("sales", f"{price(int(one.value))} are not collected yet"))
+        elif one.name == "rackstream_gateway_server_up":
+            server, down = f"the server at {one.labels['host']}", _REMEDIES["servers"]
+            findings.append(
+                good("models", f"{server} answers")
+                if one.value
+                else bad("models", f"{server} is down", down)
+            )
+    return findings
+
+
+def _backup(config: Config) -> Finding:
+    if not (note := config.data / BACKUP_FILE).exists():
+        return bad("backup", "there is none", "`rackstream backup`")
+    at = note.stat().st_mtime
+    text = f"{note.read_text(encoding='utf-8')}, of {utc(int(at))}"
+    if any(keystore.stat().st_mtime > at for keystore in config.keys.glob("*.json")):
+        return bad("backup", f"{text}, lacks a newer key", "`rackstream backup`")
+    if time.time() - at > _BACKUP_DAYS * SECONDS_A_DAY:
+        return bad("backup", f"{text}, is older than {_BACKUP_DAYS} days", "`rackstream backup`")
+    return good("backup", text)
+
+
+async def of_chain(config: Config, platform: Platform) -> list[Finding]:
+    """The node, the last report and the gas account."""
+    client = platform.client
+    try:
+        head = await client.block()
+        age = f"block {head.number} of {client.node.host} is {client.head_age_seconds:.0f} s old"
+        epoch = Epoch(await platform.oracle.next_epoch(config.gpus.cluster_id))
+        text = f"the hours before {utc(epoch_start(epoch))} are reported"
+        report = good("report", text) if epoch else noted("report", "the cluster is not measured")
+        if epoch and head.time > epoch_end(epoch) + _REPORT_SECONDS:
+            module = "oracle" if "reporter" in config.services else "agent"
+            report = bad("report", f"is late: only {text}", f"`rackstream {module} check`")
+        return [good("node", age), report, await _gas_account(config, client)]
+    except (RackstreamError, OSError) as error:
+        return [bad("node", str(error), _REMEDIES["chain"])]
+
+
+async def _gas_account(config: Config, client: ChainClient) -> Finding:
+    if not (cap := config.weekly_cap_wei):
+        return noted("gas", f"is not refilled: add [gas] with a weeklyCap to {config.path.name}")
+    account = address_in(keystore_of(config.keys, "gas"))
+    held, used = await client.balance_of(account), await gas.refilled_wei(config, client)
+    text = f"{account} has {coins(held)} coins; {coins(used)} of {coins(cap)} refilled this week"
+    if held < cap // gas.PORTIONS:
+        return bad("gas", text, "send it coins, or `rackstream apply`")
+    if used >= cap:
+        return bad(
+            "gas", text, "raise weeklyCap, or `rackstream key replace` a key that is drained"
+        )
+    return good("gas", text)

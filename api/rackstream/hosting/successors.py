@@ -1,0 +1,120 @@
+"""Makes the chain accept the machine's keys, and finds the new ones that are due.
+
+The contracts give notice of a new reporter's key, agent and issuer. Until then the new key waits in
+`NAME-next.json`. The steps of `apply` return a sentence for each thing that is still outstanding.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from rackstream.chain import roles
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.eip712 import reporter_registry_domain
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.reports import possession_message
+from rackstream.errors import ConfigurationError, ContractReverted
+from rackstream.features.clusters import gpu_manifests
+from rackstream.features.reporters.plans import reporters
+from rackstream.features.reporters.reader import read_operator, read_set
+from rackstream.formatting import utc
+from rackstream.hosting.config import Config
+from rackstream.hosting.keystores import NEXT, ensure_key, keystore_of, newest_of
+from rackstream.hosting.own_platform import have_dollars
+from rackstream.kit.cli.accounts import address_in, find_signer
+from rackstream.kit.cli.run import Run
+
+
+def ensure_keys(config: Config) -> None:
+    """Create the missing keys, except those on which customers or samples depend."""
+    for name in config.signers:
+        is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
+        if is_lost and name in ("gateway", "agent"):
+            raise ConfigurationError(
+                f"the {name}'s key is missing. Restore it, or see what a new one changes:"
+                f" `rackstream key replace {name}`"
+            )
+        ensure_key(config.keys, name)
+
+
+def unlisted_agent(config: Config) -> list[str]:
+    listed = {gpu.agent for gpu in config.gpus}
+    if "agent" in config.services and address_in(newest_of(config.keys, "agent")) not in listed:
+        return [f"{config.manifest.name} has another agent's key: `rackstream key replace agent`"]
+    return []
+
+
+async def register_reporter(run: Run, config: Config) -> list[str]:
+    """Register the reporter's newest key. On one's own platform, also put it into the set."""
+    if "reporter" not in config.services:
+        return []
+    platform, owner, is_own = run.platform, run.address, config.platform is None
+    signer = find_signer(str(newest_of(config.keys, "reporter")))
+    key, registry = signer.address, platform.contract("ReporterRegistry")
+    if key in await platform.oracle.read("reporters"):
+        return []
+    domain = reporter_registry_domain(config.chain_id, registry.address)
+    proof = signer.sign(possession_message(domain, owner, key).typed_data())
+    if (await read_operator(platform, owner)).key is not None:
+        await run.send(replace(await reporters.change_key(platform, owner, key, proof), note=None))
+    elif is_own:
+        await have_dollars(run, await registry.read("MINIMUM_BOND_USD6"))
+        await run.send(await reporters.register(platform, owner, key, proof))
+    known = await read_set(platform)
+    members = [member.address for member in known.members]
+    previous = await registry.read("operatorOf", ensure_key(config.keys, "reporter"))
+    # An operator that was left out of a set stays out, unless it is the owner's new account.
+    if is_own and not known.scheduled and (not members or owner != previous in members):
+        following = [owner if one == previous else one for one in members] or [owner]
+        await run.send(await reporters.schedule_set(platform, owner, following))
+    if is_own and not members:
+        await run.send(await reporters.activate_set(platform, owner))
+        return []
+    at = (await read_operator(platform, owner)).next_key_at or (
+        await read_set(platform)
+    ).scheduled_at
+    if at is None:
+        return [f"The reporter's key {key} is in no set: `rackstream reporter set schedule`"]
+    return [f"The reporter's key {key} counts from {utc(at)} on. `serve` then switches to it."]
+
+
+async def become_issuer(run: Run, cluster_id: int) -> list[str]:
+    """Take the issuer's office over from a replaced owner, with the registrar's notice."""
+    platform, owner = run.platform, run.address
+    authority, registry = platform.authority, platform.registry
+    if (issuer := await registry.read("issuerOf", cluster_id)) == owner:
+        return []
+    if not await authority.has_role(roles.REPLACEMENT_ROLE, owner):
+        return [f"The issuer is {issuer}. Ask the platform's registrar to replace it with {owner}."]
+    call = registry.address, registry.encode("replaceIssuer", cluster_id, issuer, owner)
+    operation = await authority.read("hashOperation", owner, *call)
+    if not await authority.read("getSchedule", operation):
+        text = f"Give notice that {owner} replaces the issuer {issuer}."
+        await run.send(Plan.of(authority.step("schedule", *call, 0, text=text)))
+    if (at := await authority.read("getSchedule", operation)) > await platform.now():
+        return [
+            f"The issuer is still {issuer}. Run `rackstream apply` in the week after {utc(at)}."
+        ]
+    await run.send(Plan.of(authority.step("execute", *call, text="Replace the issuer.")))
+    return []
+
+
+async def find_due(config: Config, platform: Platform) -> list[str]:
+    """The services whose new key the chain expects now. Activates a reporter's key that is due."""
+    due, client = [], platform.client
+    if (keystore := keystore_of(config.keys, f"reporter{NEXT}")).exists():
+        signer = find_signer(str(keystore))
+        with suppress(ContractReverted):
+            (step,) = (await reporters.activate_set(platform, signer.address)).steps
+            await signer.send(client, step)
+        if signer.address in await platform.oracle.read("reporters"):
+            due.append("reporter")
+    if (keystore := keystore_of(config.keys, f"agent{NEXT}")).exists():
+        gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
+        epoch = epoch_at((await client.block()).time)
+        spec, _ = await platform.registry.spec_at(gpus.cluster_id, epoch)
+        if spec.gpu_set_root == gpus.root and address_in(keystore) in {gpu.agent for gpu in gpus}:
+            due.append("agent")
+    return due

@@ -1,0 +1,74 @@
+"""The checks behind a service's `/readyz`. Its alert rules and `rackstream status` show the same.
+
+Probes are frequent, and providers bill each request, so a healthy service asks no node for them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from typing import Final
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.providers import MAX_HEAD_AGE_SECONDS
+from rackstream.errors import RackstreamError, StoreUnavailable
+from rackstream.service.metrics import SendingMetrics
+from rackstream.service.transactions.balance import BalanceForecaster
+from rackstream.store.database import Database
+
+MIN_FREE_BYTES: Final = 100 * 10**6
+"""PostgreSQL needs some files of 16 MB for its log."""
+
+_NODE_SECONDS: Final = 3.0
+_PAUSE_SECONDS: Final = 15.0
+
+
+async def common_failures(
+    client: ChainClient, database: Database, balance: BalanceForecaster, folder: Path
+) -> dict[str, str]:
+    """The problems that keep any service from working, by check."""
+    found = {
+        "chain": await _chain_failure(client),
+        "balance": balance.failure,
+        "disk": disk_failure(folder),
+    }
+    try:
+        await database.ping()
+    except StoreUnavailable as error:
+        found["database"] = error.message
+    return {check: failure for check, failure in found.items() if failure}
+
+
+def disk_failure(folder: Path) -> str | None:
+    """None if the folder's disk has room, or the service has no such folder."""
+    if folder.exists() and (free := shutil.disk_usage(folder).free) < MIN_FREE_BYTES:
+        return f"the disk has {free // 10**6} MB free, and needs {MIN_FREE_BYTES // 10**6} MB"
+    return None
+
+
+async def _chain_failure(client: ChainClient) -> str | None:
+    is_current = client.is_public and client.head_age_seconds <= MAX_HEAD_AGE_SECONDS
+    if is_current and client.node.failure is None:
+        return None
+    try:
+        async with asyncio.timeout(_NODE_SECONDS):
+            await client.block()
+    except RackstreamError as error:
+        return error.message
+    except TimeoutError:
+        # The request may only wait for a rate limit.
+        if not is_current:
+            failure = client.node.failure
+            return failure.message if failure else f"the node at {client.node.host} does not answer"
+    return None
+
+
+async def watch_health(
+    failures: Callable[[], Awaitable[Mapping[str, str]]], metrics: SendingMetrics
+) -> None:
+    """Export the failing checks until cancelled."""
+    while True:
+        metrics.failing(await failures())
+        await asyncio.sleep(_PAUSE_SECONDS)

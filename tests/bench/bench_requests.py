@@ -1,0 +1,61 @@
+"""docs/live.md to the letter, behind a provider with 10 requests a second and a back end that lags
+two blocks. Then the requests that the idle machine makes at two-second blocks."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import time
+
+import pytest
+
+from tests.support.operating.machine import APPLY, Machine
+
+SERVICES = ("reporter", "gateway", "keeper", "web")
+IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
+
+
+@pytest.mark.timeout(1_800)
+def test_requests__idle_machine__are_counted(tmp_path):
+    with Machine(tmp_path) as machine:
+        provider, started = machine.provider, time.monotonic()
+        provider.per_second, provider.lag = 10, 2
+        machine.init()
+        assert "matches rackstream.toml" in machine.run(APPLY)
+        print(f"\napply: {time.monotonic() - started:.0f} s, {dict(provider.counts)}")
+        machine.start()
+        (request,) = machine.until(
+            lambda: re.findall(r"(?s)curl .*?}'\n", machine.printed()), "request to paste"
+        )
+        answer = subprocess.run(["sh", "-c", request], capture_output=True, text=True, check=True)
+        assert '"choices"' in answer.stdout, answer.stdout
+        machine.until(lambda: machine.is_ready(*SERVICES), "readiness")
+        assert machine.get("web", "/cluster/1").status_code == 200
+        machine.run("rackstream backup")
+        assert not machine.problems()
+        print(machine.run("rackstream status"))
+        if not IDLE_SECONDS:
+            return
+        machine.until(
+            lambda: "$0.00 are not" in machine.run("rackstream status"), "collection", pause=15
+        )
+
+        for provider.lag in (0, 2):
+            before, own = provider.counts.copy(), {one: machine.requests(one) for one in SERVICES}
+            time.sleep(IDLE_SECONDS)
+            counts = provider.counts - before
+            print(f"lag {provider.lag}: {counts.total() / IDLE_SECONDS:.2f} requests a second")
+            for name in SERVICES:
+                print(f"  {name:10}{(machine.requests(name) - own[name]) / IDLE_SECONDS:.2f}")
+            print(f"  {dict(counts)}")
+
+        key = (machine.folder / "keys/api-key").read_text().strip()
+        session, gateway = machine.address("session"), machine.address("gateway")
+        said = machine.run(f"rackstream payment revoke-key {session} --gateway {gateway}")
+        receipt = machine.rpc(
+            "eth_getTransactionReceipt", re.findall(r"Transaction (\w+)", said)[0]
+        )
+        machine.until(lambda: machine.buy(key).status_code == 401, "refusal", pause=0.2)
+        blocks = machine.head() - int(receipt["blockNumber"], 16)
+        print(f"a revoked key is refused after {blocks} blocks")

@@ -1,0 +1,338 @@
+"""An operator's drill: one machine under steady paid requests, through the faults of a year.
+
+After each fault, `status` names it and the machine recovers. The short version has fast blocks and
+replaces the two keys that need no restart. RACKSTREAM_DRILL=whole runs all of it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import threading
+import time
+from collections import Counter
+from contextlib import contextmanager, suppress
+
+import pytest
+
+from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
+from rackstream.domain.signing.hashing import keccak256
+from tests.support.operating.hosted import ACCESS_KEY
+from tests.support.operating.machine import APPLY, HERE, Machine
+
+IS_WHOLE = os.environ.get("RACKSTREAM_DRILL") == "whole"
+SENDERS = ("reporter", "gateway", "keeper")
+HOUR = 3_600
+COLLECTED = "0x" + keccak256(b"VouchersCollected(address,bytes32,uint256,uint256[])").hex()
+
+
+class Customer(threading.Thread):
+    """Buys twice a second, and adds up what it is charged."""
+
+    def __init__(self, machine):
+        super().__init__(daemon=True)
+        self.machine, self.charged_usd6, self.statuses = machine, 0, Counter()
+        self.turn, self.is_done = threading.Lock(), threading.Event()
+
+    def run(self):
+        while not self.is_done.wait(0.5):
+            with self.turn:
+                self.buy()
+
+    def buy(self):
+        answer = self.machine.buy()
+        status = 0 if answer is None else answer.status_code
+        self.statuses[status] += 1
+        if status == 200:
+            paid = PaymentResponse.from_header(answer.headers[PAYMENT_RESPONSE_HEADER])
+            self.charged_usd6 += paid.amount
+        return answer
+
+    def is_served(self):
+        before = self.statuses[200]
+        self.machine.until(lambda: self.statuses[200] > before + 1, "sale")
+        return True
+
+
+class Drill:
+    def __init__(self, machine):
+        self.machine, self.customer, self.bound_usd6 = machine, Customer(machine), 0
+        self.started = time.monotonic()
+
+    def say(self, text):
+        print(f"{time.monotonic() - self.started:5.0f} s  {text}", flush=True)
+
+    def set_up(self):
+        machine = self.machine
+        machine.rpc("evm_setIntervalMining", 100)
+        machine.init("--input-price 500 --output-price 500")
+        machine.edit(r"\[gateway\]", f"[gateway]\ncollectS = {5 if IS_WHOLE else 2}")
+        if not IS_WHOLE:
+            machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 1000")
+            machine.edit(r"\[web\]\nport = \d+", "")
+        machine.run(APPLY)
+        machine.rpc("evm_setIntervalMining", 2_000 if IS_WHOLE else 500)
+        machine.provider.per_second, machine.provider.lag = (10 if IS_WHOLE else 25), 2
+        machine.provider.omits_events = True
+        machine.start()
+        self.customer.start()
+        self.customer.is_served()
+        machine.run("rackstream backup")
+        self.recovers("the start, with a rate limit and a back end that lags")
+
+    def names(self, subject, words):
+        def is_named():
+            return words in self.machine.problems().get(subject, "")
+
+        self.machine.until(is_named, f"{words!r} in status", pause=3)
+
+    def recovers(self, fault):
+        self.customer.is_served()
+        self.machine.until(lambda: self.machine.is_ready(*SENDERS), "readiness")
+        self.machine.until(lambda: not self.machine.problems(), f"recovery from {fault}", 600, 3)
+        self.say(f"recovered from {fault}")
+
+    def collections(self):
+        query = {"fromBlock": "0x0", "toBlock": "latest", "topics": [COLLECTED]}
+        return [int(log["data"][:66], 16) for log in self.machine.rpc("eth_getLogs", query)]
+
+    def uncollected_usd6(self):
+        text = self.machine.get("gateway", "/metrics").text
+        return float(re.findall(r"(?m)^rackstream_gateway_uncollected_usd6 (\S+)", text)[0])
+
+    @contextmanager
+    def settled(self):
+        """No customer buys, and all charges are collected."""
+        with self.customer.turn:
+            self.machine.until(lambda: self.customer.buy().is_success, "sale")
+            count = len(self.collections())
+            self.machine.until(lambda: len(self.collections()) > count, "collection")
+            self.machine.until(lambda: not self.uncollected_usd6(), "collection of all")
+            yield
+
+    def reported(self, hours):
+        """Let hours pass, and wait for their reports."""
+        self.machine.pass_time(hours * HOUR + 150 - self.machine.now() % HOUR)
+        self.machine.until(
+            lambda: self.reported_until() == self.machine.now() // HOUR, "report", 900
+        )
+
+    def reported_until(self):
+        oracle = self.record()["contracts"]["MetricsOracle"]["address"]
+        data = "0x" + (keccak256(b"nextEpoch(uint32)")[:4] + (1).to_bytes(32)).hex()
+        return int(self.machine.rpc("eth_call", {"to": oracle, "data": data}, "latest"), 16)
+
+    def record(self):
+        return json.loads((self.machine.folder / "deployments/84532.json").read_text())
+
+    # -- the faults -------------------------------------------------------------------------------
+
+    def stuck_node(self):
+        machine = self.machine
+        machine.provider.stuck_at = machine.head()
+        machine.pass_time(130)
+        self.names("node", "is stuck")
+        machine.until(lambda: machine.get("gateway", "/readyz").status_code == 503, "refusal")
+        with self.customer.turn:
+            machine.until(lambda: self.customer.buy().status_code == 503, "end of sales", 30)
+        assert "is stuck" in machine.run("rackstream apply", (1,))
+        machine.provider.stuck_at = 0
+        self.recovers("a stuck node")
+
+    def reorganisation(self):
+        """It removes a collection that is not confirmed yet."""
+        machine = self.machine
+        while True:
+            snapshot, count = machine.rpc("evm_snapshot"), len(self.collections())
+            height, deadline = machine.head(), time.monotonic() + 60
+            while len(self.collections()) == count and machine.head() < height + 4:
+                assert time.monotonic() < deadline
+                time.sleep(0.1)
+            if len(self.collections()) > count:
+                break
+        machine.rpc("evm_revert", snapshot)
+        machine.rpc("evm_mine", machine.now() + 1)
+        machine.until(lambda: len(self.collections()) > count + 1, "collection")
+        self.recovers("a reorganisation")
+
+    def no_gas(self):
+        machine, gas = self.machine, self.machine.address("gas")
+        held = machine.balance(gas)
+        for name in (*SENDERS, "gas"):
+            machine.rpc("hardhat_setBalance", machine.address(name), hex(10**9))
+        self.names("gateway", "cannot pay for transactions")
+        assert "gas" in machine.problems()
+        machine.until(lambda: "cannot pay for transactions" in machine.printed(), "word of serve")
+        machine.model_server.stop()
+        if IS_WHOLE:
+            self.names("models", "is down")
+        machine.rpc("hardhat_setBalance", gas, hex(held))
+        machine.until(
+            lambda: all(machine.balance(machine.address(one)) > 10**9 for one in SENDERS), "refill"
+        )
+        machine.model_server.start()
+        self.recovers("no gas, while the model server was down")
+
+    def full_disk(self, disk):
+        if disk is None:
+            self.say("no full disk: this user cannot mount a small file system")
+            return
+        with suppress(OSError), (disk / "filler").open("wb", buffering=0) as filler:
+            while True:
+                filler.write(bytes(2**20))
+        self.names("disk", "MB free")
+        assert "disk" in self.machine.get("gateway", "/readyz").json()["failures"]
+        if IS_WHOLE:
+            # PostgreSQL still has room in the pages that it has begun.
+            refused = self.customer.statuses[503]
+            self.machine.until(lambda: self.customer.statuses[503] > refused, "refusal")
+        (disk / "filler").unlink()
+        self.recovers("a full disk")
+
+    def replace(self, name):
+        machine = self.machine
+        file = {"api": "session"}.get(name, name)
+        old, key = machine.address(file), (machine.folder / "keys/api-key").read_text().strip()
+        if name in ("api", "owner"):
+            with self.settled():
+                said = machine.run(f"rackstream key replace {name}")
+        else:
+            said = machine.run(f"rackstream key replace {name}")
+        assert "ustomers" in said[: said.index("Sign?")]
+        self.customer.is_served()
+        if name in ("api", "owner", "gateway"):
+            machine.until(lambda: machine.buy(key).status_code == 401, "refusal of the old key")
+        if name in ("agent", "reporter", "owner"):
+            assert "still differs" in said
+            self.reported(3 if name == "agent" else 25)
+        machine.until(lambda: machine.address(file) != old, f"new key of the {name}")
+        if name == "owner":
+            machine.until(lambda: not list(machine.folder.glob("keys/*-next.json")), "new reporter")
+        if name in ("agent", "reporter", "owner"):
+            machine.until(lambda: machine.is_ready(*SENDERS), "readiness")
+            self.reported(1)
+        if IS_WHOLE or name == "gas":
+            self.names("backup", "lacks a newer key")
+            machine.run("rackstream backup")
+            self.recovers(f"the replacement of the key {name}")
+
+    def restore(self):
+        """An hour is reported after the backup, and another one ends while the machine is down."""
+        machine, backup = self.machine, self.machine.root / "old.tar"
+        assert all(self.collections()), "a collection was sent twice"
+        machine.run(f"rackstream backup {backup}")
+        self.reported(1)
+        count = len(self.collections())
+        machine.until(lambda: len(self.collections()) > count + 1, "collection")
+        batches = machine.get("gateway", "/v1/batches").text
+        password = shutil.copy(machine.folder / "keys/backup.password", machine.root)
+        secrets = [file.read_bytes().strip() for file in machine.folder.glob("keys/*.password")]
+        assert not [one for one in (*secrets, ACCESS_KEY.encode()) if one in backup.read_bytes()]
+        if IS_WHOLE:
+            machine.stop()
+            machine.pass_time(HOUR)
+            lost, machine.folder = machine.folder, machine.root / "new"
+            machine.folder.mkdir()
+            with self.customer.turn:
+                said = machine.run(f"rackstream restore {backup} --password-file {password}")
+            assert (machine.folder / "rackstream.toml").read_text() == (
+                lost / "rackstream.toml"
+            ).read_text()
+            machine.run(APPLY)
+            machine.start()
+        else:
+            said = machine.run(f"rackstream restore {backup}")
+        self.bound_usd6 += round(float(re.findall(r"At most \$([\d.]+)", said)[0]) * 10**6)
+        self.customer.is_served()
+        log = machine.folder / "var/logs/reporter.log"
+        machine.until(lambda: "database is older" in log.read_text(), "word of the reporter")
+        self.reported(1)
+        machine.run("rackstream backup")
+        self.recovers("a restore")
+        with self.settled():
+            ids = [
+                re.findall(r'"id":"([\w-]+)","kind".*?"root":"(\w+)"', text)
+                for text in (batches, machine.get("gateway", "/v1/batches").text)
+            ]
+            roots = dict(ids[0])
+            assert roots
+            assert all(roots.get(batch, root) == root for batch, root in ids[1])
+            self.reckon()
+
+    def reckon(self):
+        machine, collections = self.machine, self.collections()
+        lost = self.customer.charged_usd6 - sum(collections)
+        self.say(f"charged {self.customer.charged_usd6}, lost {lost}, bound {self.bound_usd6}")
+        self.say(f"{len(collections)} collections; answers {dict(self.customer.statuses)}")
+        assert 0 <= lost <= self.bound_usd6
+        # The backup may have a batch, and lack its transaction.
+        assert collections.count(0) <= 1, "collections were sent twice"
+        assert not self.customer.statuses[402], "the customer was blamed"
+        sources = f"--reporter {machine.url('reporter')} --gateway {machine.url('gateway')}"
+        self.say(machine.run(f"rackstream audit {sources}").splitlines()[-1])
+        logs = [machine.printed(), *(log.read_text() for log in machine.root.glob("*/var/logs/*"))]
+        assert not [log for log in logs if ACCESS_KEY in log or "loop crashed" in log]
+
+
+@contextmanager
+def small_disk(folder):
+    """A file system of its own at `folder`; None without the right to mount one."""
+    folder.mkdir(mode=0o700)
+    mounting = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m,mode=700", "drill", folder])
+    try:
+        yield None if mounting.returncode else folder
+    finally:
+        if not mounting.returncode:
+            with suppress(FileNotFoundError):
+                shutil.copytree(folder / "logs", folder.with_name("logs"))
+            subprocess.run(["umount", "--lazy", folder], check=True)
+
+
+@pytest.mark.timeout(3_600 if IS_WHOLE else 600)
+def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
+    machine = Machine(tmp_path, forks=True)
+    with small_disk(machine.folder / "var") as disk, machine:
+        drill = Drill(machine)
+        machine.callback(drill.customer.is_done.set)
+        drill.set_up()
+        drill.reported(2)
+        drill.stuck_node()
+        drill.reorganisation()
+        drill.no_gas()
+        drill.full_disk(disk)
+        for name in (
+            "api",
+            "gas",
+            *(("keeper", "gateway", "agent", "reporter", "owner") * IS_WHOLE),
+        ):
+            drill.replace(name)
+        drill.restore()
+
+
+@pytest.mark.skipif(not IS_WHOLE, reason="part of `make verify KIND=chaos`")
+def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_path):
+    with Machine(tmp_path) as machine:
+        archive = ["git", "-C", HERE.parents[2], "archive", "15b924b5", "api"]
+        subprocess.run(["tar", "-xC", tmp_path], input=subprocess.check_output(archive), check=True)
+        current = machine.environment
+        machine.environment = current | {"PYTHONPATH": str(tmp_path / "api")}
+        assert "No such command" in machine.run("rackstream backup", (2,))
+        machine.rpc("evm_setIntervalMining", 100)
+        machine.init()
+        machine.run(APPLY)
+        machine.start()
+        drill = Drill(machine)
+        machine.until(lambda: (answer := drill.customer.buy()) and answer.is_success, "sale")
+        machine.stop()
+
+        machine.environment = current
+        machine.rpc("evm_setIntervalMining", 500)
+        machine.rpc("hardhat_setBalance", machine.address("owner"), hex(10**18))
+        machine.upgrade()
+        machine.until(lambda: machine.is_ready(*SENDERS, "agent", "web"), "readiness")
+        machine.until(lambda: not machine.problems(), "status without a problem", pause=5)
+        with drill.settled():
+            assert sum(drill.collections()) == drill.customer.charged_usd6

@@ -1,0 +1,194 @@
+"""A machine that is set up and run by the commands of docs/live.md."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+import sys
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import httpx
+
+from rackstream.kit.processes import Program, is_listening, service_environment
+from tests.support.forked import run_forked
+from tests.support.ngram import NgramProcess
+from tests.support.operating.hosted import Hosted
+from tests.support.ports import standing_ports
+
+HERE = Path(__file__).parent
+_PAGE = (HERE.parents[2] / "docs" / "live.md").read_text()
+_COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", _PAGE, re.DOTALL)).splitlines()
+INIT, APPLY, SERVE = _COMMANDS[1:4]
+_YES = "y\n" * 9
+
+
+class Machine(ExitStack):
+    """Hardhat, a provider in front of it, a model server, and the operator's `folder`. If it
+    `forks`, commands save their imports."""
+
+    def __init__(self, root: Path, *, forks: bool = False) -> None:
+        super().__init__()
+        self.root, self.folder = root, root / "rack"
+        self.folder.mkdir(parents=True)
+        self.forks = forks
+        self.seconds_ahead = 0
+        self.serve: Program | None = None
+
+    def __enter__(self) -> Machine:
+        (port,) = standing_ports(1)
+        command = ["node", str(HERE / "hardhat.mjs"), str(port), str(self.root)]
+        quiet = service_environment(HARDHAT_DISABLE_TELEMETRY="true", HOME=str(self.root))
+        log = self.root / "hardhat.log"
+        hardhat = Program("hardhat", command, quiet, log, lambda: is_listening(port))
+        self.callback(hardhat.stop)
+        hardhat.start()
+        self.node_url = f"http://127.0.0.1:{port}"
+        self.http = self.enter_context(httpx.Client(timeout=30))
+        self.provider = Hosted(self.node_url, self.root)
+        self.callback(self.provider.close)
+        self.model_server = NgramProcess(self.root).start()
+        self.callback(self.model_server.stop)
+        self.callback(self.stop)
+        (self.root / "clock").write_bytes(bytes(8))
+        self.environment = service_environment(
+            HOME=str(self.root),
+            XDG_CONFIG_HOME=str(self.root),
+            SSL_CERT_FILE=str(self.provider.ca),
+            TEST_CLOCK=str(self.root / "clock"),
+            PYTHONPATH=str(HERE),
+        )
+        return self
+
+    # -- the chain --------------------------------------------------------------------------------
+
+    def rpc(self, method: str, *parameters: object):
+        call = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
+        answer = self.http.post(self.node_url, json=call).json()
+        assert "error" not in answer, answer
+        return answer["result"]
+
+    def head(self) -> int:
+        return int(self.rpc("eth_blockNumber"), 16)
+
+    def now(self) -> int:
+        return int(time.time()) + self.seconds_ahead
+
+    def pass_time(self, seconds: int) -> None:
+        """Move the clocks of the chain and of all processes."""
+        self.seconds_ahead += seconds
+        self.rpc("evm_mine", self.now())
+        with (self.root / "clock").open("r+b") as clock:
+            clock.write(self.seconds_ahead.to_bytes(8))
+
+    def address(self, name: str) -> str:
+        return "0x" + json.loads((self.folder / f"keys/{name}.json").read_text())["address"].lower()
+
+    def balance(self, address: str) -> int:
+        return int(self.rpc("eth_getBalance", address, "latest"), 16)
+
+    # -- the operator -----------------------------------------------------------------------------
+
+    def run(self, line: str, statuses: tuple[int, ...] = (0,)) -> str:
+        """Run a command, and answer its questions with yes."""
+        words, place = shlex.split(line), {"cwd": self.folder, "env": self.environment}
+        if self.forks:
+            done = run_forked("tests.support.operating.command", *words[1:], typed=_YES, **place)
+        else:
+            command = [sys.executable, "-m", *words]
+            done = subprocess.run(command, input=_YES, capture_output=True, text=True, **place)
+        said = done.stderr + done.stdout
+        with (self.root / "commands.log").open("a") as log:
+            log.write(f"$ {line}\n{said}\n")
+        assert done.returncode in statuses, f"{line}\n{said}"
+        return done.stdout if "--json" in line else said
+
+    def init(self, options: str = "") -> None:
+        """`init` as on the page, and as many coins as it asks for."""
+        line = INIT.replace("https://rpc.example", self.provider.url)
+        said = self.run(f"{line.replace('http://127.0.0.1:8080', self.model_server.url)} {options}")
+        ((coins, owner),) = re.findall(r"Send ([\d.]+) coins .* to (0x\w+)", said)
+        self.rpc("hardhat_setBalance", owner, hex(int(float(coins) * 10**18)))
+        self.edit(r"port = \d+", lambda _: f"port = {standing_ports(1)[0]}")
+
+    def edit(self, pattern: str, replacement) -> None:
+        path = self.folder / "rackstream.toml"
+        text, count = re.subn(pattern, replacement, path.read_text())
+        assert count, pattern
+        path.write_text(text)
+
+    def url(self, service: str) -> str:
+        text = (self.folder / "rackstream.toml").read_text()
+        return "http://127.0.0.1:" + re.findall(rf"(?s)\[{service}\].*?port = (\d+)", text)[0]
+
+    def start(self) -> None:
+        command, log = [sys.executable, "-m", *SERVE.split()], self.root / "serve.log"
+        self.serve = Program("serve", command, self.environment, log, bool, 0, self.folder)
+        self.serve.launch()
+
+    def upgrade(self) -> None:
+        """The steps of the page's section "Upgrade", once the package is the new one."""
+        section = _PAGE[_PAGE.index("## Upgrade") :]
+        (gas,) = re.findall(r"`(weeklyCap = [^`]+)`", section)
+        self.edit(r"\Z", f"\n[gas]\n{gas}\n")
+        self.edit(r"\[agent\]", f"[agent]\nport = {standing_ports(1)[0]}")
+        for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0].splitlines():
+            if line.startswith("rackstream"):
+                self.run(line.partition(">")[0])
+            elif line == "sudo systemctl start rackstream":
+                self.start()
+
+    def stop(self) -> None:
+        if self.serve is not None:
+            self.serve.ask_to_stop()
+            deadline = time.monotonic() + 60
+            while self.serve.is_alive() and time.monotonic() < deadline:
+                time.sleep(0.1)
+            self.serve.stop()
+            self.serve = None
+
+    def printed(self) -> str:
+        return (self.root / "serve.log").read_text()
+
+    def until(self, found, what: str, seconds: float = 180, pause: float = 0.5):
+        deadline = time.monotonic() + seconds
+        while not (result := found()):
+            assert self.serve is None or self.serve.is_alive(), self.printed()
+            assert time.monotonic() < deadline, f"no {what} within {seconds} s: see {self.root}"
+            time.sleep(pause)
+        return result
+
+    def get(self, service: str, path: str) -> httpx.Response | None:
+        with suppress(httpx.TransportError):
+            return self.http.get(self.url(service) + path)
+        return None
+
+    def is_ready(self, *services: str) -> bool:
+        return all((answer := self.get(one, "/readyz")) and answer.is_success for one in services)
+
+    def problems(self) -> dict[str, str]:
+        """The problems that `status` names, by subject."""
+        status = json.loads(self.run("rackstream status --json", (0, 1)))
+        return {one["subject"]: one["text"] for one in status["checks"] if one["remedy"]}
+
+    def buy(self, key: str | None = None) -> httpx.Response | None:
+        """A paid request; None if the gateway or the API key is not there."""
+        with suppress(httpx.TransportError, FileNotFoundError):
+            key = key or (self.folder / "keys/api-key").read_text().strip()
+            return self.http.post(
+                self.url("gateway") + "/v1/completions",
+                json={"model": "rackstream-ngram", "prompt": "A rack", "max_tokens": 5},
+                headers={"Authorization": f"Bearer {key}"},
+            )
+        return None
+
+    def sells(self) -> bool:
+        return (answer := self.buy()) is not None and answer.is_success
+
+    def requests(self, service: str) -> int:
+        """The requests to nodes that a service has counted."""
+        counts = re.findall(r"_rpc_requests_total\S* (\S+)", self.get(service, "/metrics").text)
+        return round(sum(map(float, counts)))

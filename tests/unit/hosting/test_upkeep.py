@@ -1,0 +1,144 @@
+"""Refills, backups and replaced keys of a machine that is set up. tests/chaos has them in use."""
+
+import asyncio
+import json
+import re
+import shutil
+import tarfile
+
+import pytest
+from ape import chain
+
+from rackstream.chain import roles
+from rackstream.hosting import config, gas, serve, status
+from rackstream.hosting.keystores import ensure_key
+from tests.support.hosting import edit, run
+from tests.support.record import Record
+
+DAY = 86_400
+
+
+@pytest.fixture
+def file(path, deployer):
+    deployer.transfer(ensure_key(path.with_name("keys"), "owner"), 10**19)
+    assert run("apply --yes").exit_code == 0
+    edit(path, re.findall(r"weeklyCap = \S+", path.read_text())[0], 'weeklyCap = "0.004"')
+    path.with_name("var").mkdir(exist_ok=True)
+    return config.read(path)
+
+
+def refilled(file, name="keeper"):
+    """What a service gets when it has been drained."""
+
+    async def refill():
+        client = status.platform_of(file).client
+        await gas.refill_by_itself(file, client, print)
+        await client.close()
+
+    chain.provider.set_balance(address := ensure_key(file.keys, name), 0)
+    asyncio.run(refill())
+    return chain.provider.get_balance(address)
+
+
+def pass_days(days):
+    chain.mine(timestamp=chain.pending_timestamp + days * DAY)
+
+
+def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file):
+    assert [refilled(file) for _ in range(3)] == [10**15] * 3
+    # As after a restore.
+    (file.data / gas.REFILLS_FILE).unlink()
+    assert [refilled(file) for _ in range(2)] == [10**15, 0]
+    assert run("key replace gas --yes").exit_code == 0
+    pass_days(6)
+    assert refilled(file) == 0
+
+    pass_days(2)
+    old = ensure_key(file.keys, "reporter")
+    assert "still differs" in run("key replace reporter --yes").output
+    chain.provider.set_balance(old, 0)
+    assert refilled(file, "reporter-next") == 10**15
+    assert chain.provider.get_balance(old) == 0
+
+
+def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_path, monkeypatch):
+    assert run("backup old.tar").exit_code == 0
+    old, reporter = (ensure_key(file.keys, name) for name in ("keeper", "reporter"))
+    assert run("key replace keeper", answer="n").exit_code == 1
+    assert ensure_key(file.keys, "keeper") == old
+    assert run("key replace keeper --yes").exit_code == 0
+    (new := tmp_path / "new").mkdir()
+    monkeypatch.chdir(new)
+    restore = "restore ../old.tar --yes --password-file ../keys/"
+
+    assert "is not its password" in run(restore + "keeper.password").output
+    shutil.copy(tmp_path / "old.tar", tmp_path / "cut.tar")
+    with (tmp_path / "cut.tar").open("r+b") as cut:
+        cut.truncate(tarfile.BLOCKSIZE * 5)
+    assert "is damaged" in run(restore.replace("old", "cut") + "backup.password").output
+    assert not list(new.iterdir())
+    assert "keeper was replaced since" in run(restore + "backup.password").output
+
+    assert "matches rackstream.toml" in run("apply --yes").output
+    assert ensure_key(new / "keys", "keeper") != old
+    assert ensure_key(new / "keys", "reporter") == reporter
+
+
+def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
+    system, old = Record(file.records).system(), ensure_key(file.keys, "owner")
+    held = (roles.ADMIN_ROLE, roles.REPLACEMENT_ROLE, roles.over(roles.OPERATOR, 1))
+    before = [tuple(system.authority.hasRole(role, old)) for role in held]
+
+    said = run("key replace owner --yes").output
+
+    new = ensure_key(file.keys, "owner")
+    assert f"The issuer is still {old}" in said, said
+    assert [tuple(system.authority.hasRole(role, new)) for role in held] == before
+    assert not any(system.authority.hasRole(role, old)[0] for role in held)
+    assert re.search(r"RACK1\W+\d", run("portfolio view").output)
+    pass_days(15)
+    assert run("reporter set activate --yes").exit_code == 0
+    assert "Cluster 1 matches" in run("apply --yes").output
+    assert (system.registry.issuerOf(1), system.registry.clusterCount()) == (new, 1)
+
+
+def test_apply__after_revocations__undoes_none(file):
+    system, owner = Record(file.records).system(), ensure_key(file.keys, "owner")
+    assert run(f"investor revoke --wallet {owner} --yes").exit_code == 0
+    system.authority.revokeRole(roles.over(roles.OPERATOR, 1), owner, sender=owner)
+    nonce = chain.provider.get_nonce(owner)
+
+    assert "undoes no revocation" in run("apply --yes").output
+
+    assert chain.provider.get_nonce(owner) == nonce
+
+
+def test_status__nothing_runs__names_each_problem_with_its_remedy(file):
+    done = run("status --json")
+
+    remedies = {one["subject"]: one["remedy"] for one in json.loads(done.output)["checks"]}
+    assert done.exit_code == 1
+    assert "rackstream serve" in remedies["keeper"]
+    assert (remedies["backup"], remedies["node"]) == ("`rackstream backup`", None)
+
+
+def test_rotate_logs__large_log__is_emptied_under_its_writer(path, monkeypatch):
+    monkeypatch.setattr(serve, "_MAX_LOG_BYTES", 3)
+    (log := path.with_name("var") / "logs" / "web.log").parent.mkdir(parents=True)
+    with log.open("ab", buffering=0) as writer:
+        writer.write(b"first")
+        serve._rotate_logs(config.read(path))
+        writer.write(b"new")
+
+    assert (log.read_text(), log.with_name("web.log.1").read_text()) == ("new", "first")
+
+
+def test_systemd_unit__proxy_in_the_shell__goes_into_a_private_file(path, monkeypatch):
+    monkeypatch.setenv("https_proxy", "http://me:secret@proxy.test")
+
+    unit, file = serve.systemd_unit(config.read(path)), path.with_name("rackstream.env")
+
+    assert f"EnvironmentFile={file}\n" in unit
+    assert "secret" not in unit
+    assert 'https_proxy="http://me:secret@proxy.test"\n' in file.read_text()
+    assert file.stat().st_mode & 0o777 == 0o600
