@@ -74,6 +74,8 @@ class Drill:
             machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 1000")
             machine.edit(r"\[web\]\nport = \d+", "")
         machine.run(APPLY)
+        # Services measure the block time, which the fast set-up must not shorten.
+        machine.pass_time(2 * machine.head())
         machine.rpc("evm_setIntervalMining", 2_000 if IS_WHOLE else 500)
         machine.provider.per_second, machine.provider.lag = (10 if IS_WHOLE else 25), 2
         machine.provider.omits_events = True

@@ -79,7 +79,7 @@ _RATE_LIMITS: Final = re.compile(
 # A node behind a load balancer that lacks the newest blocks.
 _BEHIND: Final = re.compile(
     r"beyond (the )?(current )?head|header not found|unknown block|block not found"
-    r"|could not be found|cannot be found|not yet available|BlockOutOfRange",
+    r"|could not be found|cannot be found|not yet available|BlockOutOfRange|invalid block tag",
     re.IGNORECASE,
 )
 

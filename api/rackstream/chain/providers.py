@@ -93,12 +93,10 @@ class Providers:
         for node in self.nodes:
             await node.close()
 
-    def pace(self, local_seconds: float, public_seconds: float | None = None) -> float:
-        """The pause of a loop that polls. Providers bill each request, so it is longer on a public
-        chain: by default, a block's time."""
-        if not self.is_public:
-            return local_seconds
-        return public_seconds or max(local_seconds, float(self._block_time.seconds))
+    def pace(self, local_seconds: float, public_seconds: float = 2.0) -> float:
+        """The pause of a loop that polls. It is longer on a public chain, whose providers bill each
+        request."""
+        return public_seconds if self.is_public else local_seconds
 
     # -- the head ---------------------------------------------------------------------------------
 

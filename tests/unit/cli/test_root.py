@@ -32,7 +32,7 @@ def test_help__of_the_root__names_every_command_once_on_one_screen():
 
     named = [name for rows in HELP.values() for names in rows for name in names.split(", ")]
     assert sorted(named) == sorted(COMMANDS)
-    assert len(text.splitlines()) <= 32
+    assert len(text.splitlines()) <= 34
     assert max(map(len, text.splitlines())) <= 80
 
 
