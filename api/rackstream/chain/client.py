@@ -78,10 +78,11 @@ class ChainClient(Providers):
     async def catch_up(self) -> None:
         """Find the newest head, and read nothing older from now on: for a command that acts on
         what it reads. Raises ChainStuck."""
-        if self.is_public and not await self.node.mines_on_demand():
+        if self.is_public:
+            await self.head()
+        if self._has_regular_blocks:
             for _ in range(_HEAD_SAMPLES):
                 self._saw(await self._read("eth_blockNumber", [], integer))
-            await self.head()
             self._pinned_until = math.inf
 
     def expect(self, block: int) -> None:

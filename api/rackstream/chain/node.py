@@ -102,6 +102,7 @@ class Node:
         self.newest: int | None = None
         self.requests = Counter[str]()
         self._held_until = 0.0
+        self._is_on_demand: bool | None = None
         self._chain_id = chain_id
         self._timeout_seconds = timeout_seconds
         self._attempts = attempts
@@ -124,10 +125,14 @@ class Node:
         return newest
 
     async def mines_on_demand(self) -> bool:
-        """Whether it is a development node that makes blocks only for transactions."""
-        with suppress(RackstreamError):
-            return await self.request("hardhat_getAutomine", [], lambda answer: answer is True)
-        return False
+        """Whether it is a development node that makes blocks only for transactions. It is asked
+        once. Raises ChainRateLimited or ChainTimeout."""
+        if self._is_on_demand is None:
+            try:
+                self._is_on_demand = await self.request("hardhat_getAutomine", [], bool)
+            except (NodeRefused, ChainUnavailable):
+                self._is_on_demand = False
+        return self._is_on_demand
 
     async def request(
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]

@@ -90,8 +90,7 @@ async def test_block__old_head__is_refused_unless_the_node_mines_on_demand(node)
         await both.close()
 
 
-async def test_block__back_end_lags__never_goes_back(node, monkeypatch):
-    monkeypatch.setattr("rackstream.chain.providers._SHARED_HEAD_SECONDS", 0)
+async def test_block__back_end_lags__never_goes_back(node):
     async with relayed(node.port) as relay:
         client = ChainClient(relay.url, chain_id=CHAIN_ID, is_following=True)
         await client.block()
