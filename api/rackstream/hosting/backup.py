@@ -43,6 +43,7 @@ from rackstream.hosting.keystores import (
 )
 from rackstream.hosting.own_platform import is_revoked
 from rackstream.hosting.postgres import Postgres
+from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.connection import open_platform
@@ -137,6 +138,7 @@ async def restore(
                 _restore_databases(config, {name: work / name for name in content["dumps"]})
         finally:
             await platform.client.close()
+    add_profile(config)
     say(
         f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
         " twice. Next: `rackstream apply`, and `rackstream serve` unless it runs."

@@ -92,10 +92,15 @@ class Postgres:
         """The SQLAlchemy URL of a database, which is created if it does not exist."""
         return self._server.url(database)
 
+    @property
+    def has_process(self) -> bool:
+        """Whether some process has started the server, and not stopped it."""
+        return (self._data / "postmaster.pid").exists()
+
     @contextmanager
     def running(self) -> Iterator[Postgres]:
         """Use the server of `serve`, or else run one during the block."""
-        was_running = (self._data / "postmaster.pid").exists()
+        was_running = self.has_process
         self.start()
         try:
             yield self

@@ -42,14 +42,13 @@ def postgres_of(config: Config) -> Postgres:
 def adopt_settings(path: Path, module: str) -> None:
     """Give this process the file's settings of a program, for `rackstream MODULE check`."""
     config = read(path)
-    variables = {
-        "RACKSTREAM_CHAIN_ID": str(config.chain_id),
-        "RACKSTREAM_RPC_URL": config.rpc_url,
-        "RACKSTREAM_DEPLOYMENTS_DIR": str(config.records),
-    }
-    for name in (name for name in config.services if SERVICES[name].module == module):
-        variables = dict(program_of(config, name, None).environment)
-    os.environ.update(variables | os.environ)
+    for name in config.services:
+        if SERVICES[name].module == module:
+            postgres, url = postgres_of(config), None
+            if name in embedded(config) and postgres.has_process:
+                postgres.start()
+                url = postgres.url(name)
+            os.environ.update(program_of(config, name, url).environment)
 
 
 def program_of(config: Config, name: str, database_url: str | None) -> Program:

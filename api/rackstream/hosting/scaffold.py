@@ -90,7 +90,7 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     cap_wei = -(-gas.weekly_cap_gas(services) * chain.wei_per_gas // 10**15) * 10**15
     lines += ["", "[gas]", line("weeklyCap", coins(cap_wei), "coins that `serve` refills at most")]
     write_private(path, "\n".join(lines) + "\n")
-    profile = _add_profile(config.read(path))
+    profile = add_profile(config.read(path))
 
     listed = counted(len(manifest), "GPU")
     say(f"Wrote {path.name}, {_MANIFEST} ({listed}) and keys/.")
@@ -199,7 +199,7 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
     )
 
 
-def _add_profile(written: config.Config) -> str:
+def add_profile(written: config.Config) -> str:
     """The name of the profile. One that belongs to another set-up is not replaced."""
     connection, known = written.connection, profiles.load().by_name
     profile = profiles.Profile(
