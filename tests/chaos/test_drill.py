@@ -301,16 +301,14 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
         machine.callback(drill.customer.is_done.set)
         drill.set_up()
         drill.reported(2)
+        for name in ("agent", "reporter", "owner", "gateway", "keeper") if IS_WHOLE else ():
+            drill.replace(name)
         drill.stuck_node()
         drill.reorganisation()
         drill.no_gas()
         drill.full_disk(disk)
-        for name in (
-            "api",
-            "gas",
-            *(("keeper", "gateway", "agent", "reporter", "owner") * IS_WHOLE),
-        ):
-            drill.replace(name)
+        drill.replace("api")
+        drill.replace("gas")
         drill.restore()
 
 

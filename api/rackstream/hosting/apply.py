@@ -65,8 +65,8 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
     waiting += await successors.become_issuer(run, cluster_id)
-    waiting += await _change_spec(run, config, cluster_id)
-    waiting += successors.unlisted_agent(config)
+    # A manifest from a backup must not bring a replaced agent back.
+    waiting += successors.unlisted_agent(config) or await _change_spec(run, config, cluster_id)
     status = (await platform.cluster(cluster_id)).status
     if not await platform.authority.is_operator(run.address, cluster_id):
         if status not in _NOT_LIVE:

@@ -106,7 +106,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             os.fsync(file.fileno())
         (work / "new.tar").chmod(0o600)
         (work / "new.tar").replace(target)
-    write_private(config.data / status.BACKUP_FILE, str(target.resolve()))
+    write_private(config.data / status.BACKUP_FILE, f"{content['at']} {target.resolve()}")
     say(f"Wrote {target}. Copy it to another machine.")
 
 
@@ -116,8 +116,8 @@ async def restore(
     folder: Path,
     ask: Callable[[], object],
     say: Callable[[str], None],
-) -> int:
-    """Restore into `folder`. Returns the most that was lost, in 10⁻⁶ dollars."""
+) -> None:
+    """Restore into `folder`, once `ask` has returned."""
     with TemporaryDirectory(dir=folder) as name:
         work = Path(name)
         content = _unpack(source, password, work)
@@ -143,7 +143,6 @@ async def restore(
         f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
         " twice. Next: `rackstream apply`, and `rackstream serve` unless it runs."
     )
-    return bound
 
 
 def _cipher(password: Path) -> AESGCM:

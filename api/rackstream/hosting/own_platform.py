@@ -121,10 +121,10 @@ async def make_api_key(run: Run, config: Config) -> None:
         run.say(f"{path} is an API key for {price(_TRIAL_USD6)} in test dollars.")
 
 
-async def is_revoked(platform: Platform, owner: Address, key: Address, since: int = 0) -> bool:
+async def is_revoked(platform: Platform, owner: Address, key: Address) -> bool:
     """Only events tell a revoked key from one that was never authorised."""
     contract, names = platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
-    start = max(platform.block_of(contract.ABI), since)
+    start = platform.block_of(contract.ABI)
     async for event in contract.newest_first(names, from_block=start, first_indexed=owner):
         if event.fields["key"] == key:
             return event.name == "SessionRevoked"

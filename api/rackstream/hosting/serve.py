@@ -174,8 +174,10 @@ async def _look_after(config: Config, supervisor: Supervisor, say: Say) -> list[
     async def watch_machine() -> None:
         while True:
             await asyncio.sleep(_STATUS_SECONDS)
-            _rotate_logs(config)
-            tell(await status.of_machine(config, is_thorough=False))
+            # A file that is being replaced must not end the services.
+            with suppress(OSError):
+                _rotate_logs(config)
+                tell(await status.of_machine(config, is_thorough=False))
 
     async def watch_chain() -> list[str]:
         while True:

@@ -30,7 +30,7 @@ from rackstream.tls import tls_context
 from rackstream.types import Epoch
 
 BACKUP_FILE: Final = "last-backup"
-"""In the data folder: the last backup's path. The file's own time is that backup's."""
+"""In the data folder: the last backup's Unix second and path."""
 
 _BACKUP_DAYS: Final = 2
 _REPORT_SECONDS: Final = 900
@@ -118,11 +118,13 @@ async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: boo
 def _backup(config: Config) -> Finding:
     if not (note := config.data / BACKUP_FILE).exists():
         return bad("backup", "there is none", "`rackstream backup`")
-    at = note.stat().st_mtime
-    text = f"{note.read_text(encoding='utf-8')}, of {utc(int(at))}"
-    if any(keystore.stat().st_mtime > at for keystore in config.keys.glob("*.json")):
+    at, path = note.read_text(encoding="utf-8").split(" ", 1)
+    text = f"{path}, of {utc(int(at))}"
+    if any(
+        keystore.stat().st_mtime > note.stat().st_mtime for keystore in config.keys.glob("*.json")
+    ):
         return bad("backup", f"{text}, lacks a newer key", "`rackstream backup`")
-    if time.time() - at > _BACKUP_DAYS * SECONDS_A_DAY:
+    if time.time() - int(at) > _BACKUP_DAYS * SECONDS_A_DAY:
         return bad("backup", f"{text}, is older than {_BACKUP_DAYS} days", "`rackstream backup`")
     return good("backup", text)
 
@@ -153,7 +155,5 @@ async def _gas_account(config: Config, client: ChainClient) -> Finding:
     if held < cap // gas.PORTIONS:
         return bad("gas", text, "send it coins, or `rackstream apply`")
     if used >= cap:
-        return bad(
-            "gas", text, "raise weeklyCap, or `rackstream key replace` a key that is drained"
-        )
+        return bad("gas", text, "raise weeklyCap, or replace a drained key: `rackstream key`")
     return good("gas", text)

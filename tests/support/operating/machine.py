@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -59,7 +60,7 @@ class Machine(ExitStack):
             XDG_CONFIG_HOME=str(self.root),
             SSL_CERT_FILE=str(self.provider.ca),
             TEST_CLOCK=str(self.root / "clock"),
-            PYTHONPATH=str(HERE),
+            PYTHONPATH=os.pathsep.join(map(str, (HERE, HERE.parents[2] / "api"))),
         )
         return self
 
