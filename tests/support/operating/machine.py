@@ -191,5 +191,7 @@ class Machine(ExitStack):
 
     def requests(self, service: str) -> int:
         """The requests to nodes that a service has counted."""
-        counts = re.findall(r"_rpc_requests_total\S* (\S+)", self.get(service, "/metrics").text)
+        counts = re.findall(
+            r"(?m)^\w+_rpc_requests_total\S* (\S+)", self.get(service, "/metrics").text
+        )
         return round(sum(map(float, counts)))
