@@ -73,7 +73,7 @@ class ChainClient(Providers):
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
-        await self._patiently(self.check)
+        await self.patiently(self.check)
 
     async def catch_up(self) -> None:
         """Find the newest head, and read nothing older from now on: for a command that acts on
@@ -212,7 +212,7 @@ class ChainClient(Providers):
                 wanted, first, last, is_newest_first=is_newest_first
             )
 
-        return await self._patiently(lambda: self._try_nodes(read), outwaits_lag=self.is_public)
+        return await self.patiently(lambda: self._try_nodes(read), outwaits_lag=self.is_public)
 
     async def fees(self) -> Fees:
         """The fees to offer now: the node's suggested tip, with room for the base fee to double."""

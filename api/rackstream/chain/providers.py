@@ -222,9 +222,9 @@ class Providers:
         return await self._ask(ask)
 
     async def _ask(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
-        return await self._patiently(lambda: self._try_nodes(ask))
+        return await self.patiently(lambda: self._try_nodes(ask))
 
-    async def _patiently(
+    async def patiently(
         self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
     ) -> Result:
         """Repeat an attempt while the nodes lag or limit requests."""

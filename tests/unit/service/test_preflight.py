@@ -42,3 +42,16 @@ async def test_events__no_node_has_old_ones__prevents_the_start():
     (finding,) = await _findings(Provider(event_blocks=[1], first_kept=50_000))
     assert finding.verdict is Verdict.BAD
     assert "add a node with the full history" in finding.text
+
+
+async def test_events__rate_limit_after_the_head__is_outwaited(monkeypatch):
+    provider, block = Provider(event_blocks=[1]), ChainClient.block
+
+    async def then_limited(client):
+        head = await block(client)
+        provider.busy_requests = 1
+        return head
+
+    monkeypatch.setattr(ChainClient, "block", then_limited)
+    (finding,) = await _findings(provider)
+    assert finding.verdict is Verdict.GOOD

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG, SETTLED
@@ -54,7 +55,7 @@ async def nodes(client: ChainClient, prefix: str) -> AsyncIterator[Finding]:
     begins the names of the service's settings.
     """
     try:
-        await client.check()
+        await client.connect()
         is_one_usable = True
     except RackstreamError:
         is_one_usable = False
@@ -122,14 +123,16 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
         return
     newest = (await client.block()).number
     recent = max(newest - WINDOW_BLOCKS + 1, 0)
-    missing = []
+    wanted, missing = LogFilter([origin.address], []), []
     is_one_complete = False
     for node, reader in client.log_readers.items():
         if node.failure is not None:
             continue
         try:
-            await reader.require_history()
-            await reader.read(LogFilter([origin.address], []), recent, newest, is_newest_first=True)
+            await client.patiently(reader.require_history)
+            await client.patiently(
+                partial(reader.read, wanted, recent, newest, is_newest_first=True)
+            )
         except RackstreamError as error:
             missing.append(error.message)
             continue
