@@ -51,7 +51,7 @@ async def invest_ask_and_claim(url: str) -> None:
         await click(sign)
         await expect(page.locator("#buy .note")).to_contain_text("You bought 5,000 shares")
 
-        await click(page.locator(".top nav").get_by_text("Try a model"))
+        await click(page.locator(".top nav").get_by_text("Models"))
         await click(page.locator("#question"))
         await page.keyboard.type("What is a rack?")
         await click(page.get_by_role("button", name="Ask"))

@@ -34,7 +34,7 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import ClusterId
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
-"""For how long a draw on the reserve stays a notice."""
+"""For how long a draw on the reserve or a refunded offering stays a notice."""
 
 _PARALLEL: Final = 16
 

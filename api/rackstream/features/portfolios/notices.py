@@ -11,7 +11,9 @@ from typing import Final
 from rackstream.chain.views import Attestation
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight, by_urgency
+from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.positions import held_units
 from rackstream.features.share_loans.reader.positions import LoanPhase
 from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
@@ -58,9 +60,12 @@ class WalletNotices:
         reader, owner = self._accounts.notices, account.owner
         lent = (await self._accounts.share_loans.loans_of(account.block, owner)).lent
         voting = {row.cluster.reading.id for row in account.page.rows if row.account.balance}
+        recent = [one for one in account.entries if one.time > account.block.time - NEWS_SECONDS]
         invested = {
             *+held_units(account),
             *(row.reading.cluster_id for row in account.subscriptions if row.is_outstanding),
+            # A keeper refunds a failed offering at once, and the subscriber must still learn of it.
+            *(entry.cluster_id for entry in recent if entry.kind is EntryKind.REFUND),
             *(loan.cluster_id for loan in account.loans if loan.owed_usd6),
             *(loan.id.cluster_id for loan in lent if loan.is_open),
         }

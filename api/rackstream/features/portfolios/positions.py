@@ -21,6 +21,7 @@ from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.reader.book import LoanHistory
+from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.messages import share_count
 from rackstream.features.trades.orders import Take, cost_of, units_of
 from rackstream.formatting import UNIT, dollars
@@ -165,12 +166,19 @@ def of_loans(account: AccountReading, cluster_id: ClusterId, *, is_retired: bool
     return Position(PositionKind.LOAN, cluster_id, *amounts, is_known, notes=notes)
 
 
+def debt_worth(loan: LoanPosition, *, is_retired: bool) -> int:
+    """Only shares secure such a loan. Those of a retired cluster leave just what they were paid."""
+    return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
+
+
 def of_borrowing(account: AccountReading) -> Iterator[Position]:
     """Each loan against the account's shares. Its gain is the interest, as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
-        amounts = principal + interest, borrowed, 0, -loan.debt_usd6, -loan.debt_usd6
-        yield Position(PositionKind.BORROWED, ClusterId(loan.history.id.cluster_id), *amounts)
+        cluster_id = loan.history.id.cluster_id
+        debt = debt_worth(loan, is_retired=cluster_id in account.proceeds_usd6)
+        amounts = principal + interest, borrowed, 0, -debt, -debt
+        yield Position(PositionKind.BORROWED, cluster_id, *amounts)
 
 
 def of_lending(

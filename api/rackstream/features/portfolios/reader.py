@@ -199,16 +199,18 @@ class PortfolioReader:
         for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
             found.append(positions.of_loans(account, cluster.id, is_retired=is_retired))
-        found += [*positions.of_borrowing(account), *await self._lending(block, account.owner)]
+        found += [*positions.of_borrowing(account), *await self._lending(reading, account.owner)]
         return sorted(found, key=lambda position: position.cluster_id)
 
-    async def _lending(self, block: Block, lender: Address) -> Iterable[Position]:
-        cache, debts = self.accounts.share_loans, Counter[int]()
+    async def _lending(self, reading: BlockReader, lender: Address) -> Iterable[Position]:
+        block, cache, debts = reading.block, self.accounts.share_loans, Counter[int]()
         book = await cache.book(block)
         loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
         running = (loan for loan in loans if loan.is_open and loan.lender == lender)
         for loan in await cache.positions(block, running):
-            debts[loan.history.id.cluster_id] += loan.debt_usd6
+            cluster = await reading.cluster(loan.history.id.cluster_id)
+            is_retired = cluster.registered.status is ClusterStatus.RETIRED
+            debts[cluster.id] += positions.debt_worth(loan, is_retired=is_retired)
         return positions.of_lending(lender, loans, debts)
 
     @cached(BLOCKS_KEPT)

@@ -134,9 +134,12 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     assert "$500.00 paid out: a refund" in terminal.ok("income claim", customer)
 
     view = terminal.json(f"portfolio view {customer}")
-    assert (view["notices"], view["total"]["gainUsd6"]) == ([], "0")
+    assert view["total"]["gainUsd6"] == "0"
+    assert notices(customer).keys() == {"failed-offering"}
     flows = [(trade["kind"], int(trade["amountUsd6"])) for trade in view["trades"]]
     assert flows == [("subscription", -500 * USD), ("refund", 500 * USD)]
+    days_later(30)
+    assert notices(customer) == {}
 
 
 def test_feeds__polled_within_a_minute__share_one_reading(deployment, life, registrar, holder):

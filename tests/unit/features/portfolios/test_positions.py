@@ -12,7 +12,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
-from tests.support.share_loans import loans_of, post_loan_offer, stream_income
+from tests.support.share_loans import lend_to_ada, loans_of, post_loan_offer, stream_income
 
 
 @pytest.fixture(scope="module")
@@ -76,6 +76,14 @@ def test_gain__trades_income_and_a_loan__equals_the_wallets_dollars(console, pla
         ("purchase", "400.000000", "-12160.000000"),
         ("sale", "-100.000000", "2900.000000"),
     ]
+
+
+def test_worth__loan_against_shares_of_a_retired_cluster__is_lost_to_the_lender(console, place):
+    lend_to_ada(place)
+    place.scenario.system.registry.retire(1, sender=place.scenario.issuer)
+
+    assert console["portfolio"](place.mira)["total"]["gainUsd6"] == -7_500 * USD
+    assert console["portfolio"](place.ada)["positions"][-1]["gainUsd6"] == 7_500 * USD
 
 
 def test_gain__shares_came_by_a_transfer__is_unknown(console, place):
