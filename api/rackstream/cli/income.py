@@ -89,3 +89,7 @@ def _say_claims(run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], 
             claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
             run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)
     return bool(claims)
+
+
+# The help lists it first.
+income.commands = {"claim": claim, **income.commands}

@@ -42,9 +42,11 @@ class Terminal:
             "COLUMNS": "160",
         }
 
-    def ape(self, *arguments: str, typed: str = "") -> subprocess.CompletedProcess[str]:
+    def ape(
+        self, *arguments: str, typed: str = "", program: str = "ape"
+    ) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            ["ape", *arguments, "--network", self._network, "-v", "ERROR"],
+            [program, *arguments, "--network", self._network, "-v", "ERROR"],
             cwd=ROOT,
             env=self._environment,
             input=typed,
@@ -98,6 +100,8 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path):
     assert "has no income to claim" in console.stdout
     assert "cluster 2 is not known: clusters() lists all clusters" in console.stdout
     assert "Traceback" not in console.stdout + console.stderr
+    script = terminal.ape("console", "-c", "print(len(clusters()), 'listed')", program="rackstream")
+    assert "1 listed" in script.stdout
     # The chain is gone and another one stands in its place: nothing is taken for what it is not.
     node.kill()
     node.start()

@@ -3,6 +3,8 @@
 import json
 import shlex
 import stat
+import subprocess
+import sys
 
 import pytest
 from ape import chain
@@ -46,6 +48,16 @@ def test_profile_add__then_a_command__needs_no_option(record):
     assert "SECRET" not in run("profile view").stdout + run("profile list").stdout
     run("profile remove mine")
     assert "no chain is chosen" in run(MINT).stderr
+
+
+def test_statement__profile_in_use__reads_its_chain_and_account(record, holder):
+    node = chain.provider.http_uri
+    profiles.add("mine", profiles.Profile(node, 31337, str(record.directory), "TEST::11"))
+    command = [sys.executable, "-m", "rackstream", "statement", "--year", "2030"]
+
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+
+    assert f"{holder.address} never had shares or income here" in done.stderr
 
 
 def test_profile__node_of_another_chain__is_refused(record):

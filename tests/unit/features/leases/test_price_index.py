@@ -6,7 +6,7 @@ from dataclasses import replace
 from random import Random
 from statistics import median_low
 
-from rackstream.features.leases.reader.price_index import IndexedLease, gpu_prices
+from rackstream.features.leases.reader.price_index import MIN_RENT_USD6, IndexedLease, gpu_prices
 
 
 def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
@@ -15,8 +15,8 @@ def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
         leases = [
             IndexedLease(
                 number, number, random.choice(["H100", "h100", "A100"]), random.choice("aab"),
-                random.choice("uuuvwx"), random.randrange(5), random.randrange(1, 30),
-                random.random() < 0.2,
+                random.choice("uuuvwx"), random.randrange(5),
+                random.randrange(1, 30) * MIN_RENT_USD6, random.random() < 0.2,
             )
             for number in range(random.randrange(40))
         ]  # fmt: skip
@@ -36,6 +36,14 @@ def test_median__random_leases__is_that_of_the_unrelated_gpu_hours():
         assert found.median_usd6 == (median_low(hours) if is_enough else None)
         published += is_enough
     assert 100 < published < 400
+
+
+def test_median__many_hours_rented_for_a_dime__is_not_published():
+    fair = [IndexedLease(1, 1, "H100", "a", lessee, 100, 2_000_000, False) for lessee in "uvwxy"]
+    cheap = replace(fair[0], gpu_hours=1_000, price_usd6=100)
+
+    assert gpu_prices(fair)[0].median_usd6 == 2_000_000
+    assert gpu_prices([*fair, cheap])[0].median_usd6 is None
 
 
 def test_gpu_prices__without_filters__joins_regions_but_not_models():

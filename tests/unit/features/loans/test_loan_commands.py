@@ -26,6 +26,18 @@ def pass_days(days):
     travel_to(int(chain.pending_timestamp) + days * DAY)
 
 
+def test_book_value__loan_is_drawn__stays(opened, terminal, holder):
+    def book_usd6():
+        return int(terminal.json(f"portfolio view {holder}")["total"]["bookUsd6"])
+
+    before = book_usd6()
+    opened.scenario.give_usd(opened.lender, PRINCIPAL)
+    terminal.ok("loan fund 1 --amount 100000", opened.lender)
+
+    # The hardware has aged by some seconds.
+    assert 0 <= before - book_usd6() < USD
+
+
 def test_fund__loan_not_open__is_refused(terminal, relayer):
     assert "the loan is not open" in terminal.refused("loan fund 1 --amount 100000", relayer)
 
