@@ -63,9 +63,9 @@ SLOW := tests/e2e tests/chaos tests/integration tests/browser tests/compatibilit
 INVARIANTS := '*Invariants.t.sol'
 WORKERS ?= 3
 # Slow tests wait more.
-test-slow: WORKERS = 5
+test-slow: WORKERS = 4
 # The hash seed fixes the order of sets, and with it the requests that schemathesis generates.
-PYTEST := PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
+PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 
 # Runs pytest on the given folders, and forge with the given options beside it. Forge's output follows pytest's.
 with_forge = log=$$(mktemp); forge test --summary $(2) >"$$log" 2>&1 & forge=$$!; \
