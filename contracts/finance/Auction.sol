@@ -5,12 +5,14 @@ import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
 import {SafeERC20} from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
+import {InflowPausable} from "../access/InflowPausable.sol";
 import {ICapitalProceeds, ProceedsKind} from "../revenue/interfaces/ICapitalProceeds.sol";
 import {IncomeKind} from "../revenue/interfaces/IRevenueSink.sol";
 import {IWaterfall} from "../revenue/interfaces/IWaterfall.sol";
 import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {IAuction, Lot} from "./IAuction.sol";
+import {ICovenants} from "./ICovenants.sol";
 import {IFacility} from "./IFacility.sol";
 import {IVehicle} from "./IVehicle.sol";
 import {Payees} from "./Payees.sol";
@@ -38,6 +40,9 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     /// @dev Refinancing leaves up to a dollar of the old loan. It must not allow a sale below the new one.
     uint256 private constant MIN_DEFAULT_USD6 = 10e6;
 
+    /// @dev How long only lenders can open an auction after a sale by vote has expired.
+    uint256 private constant LENDERS_TURN_SECONDS = 7 days;
+
     uint256 private constant BPS = 10_000;
 
     IVehicle public immutable VEHICLE;
@@ -53,6 +58,10 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     mapping(address bidder => uint256) public refundableUsd6;
 
     Lot private _lot;
+    /// @dev The floor of the newest auction. If that failed, one that opens before `_lowerUntil` starts lower.
+    uint256 private _floorUsd6;
+    uint256 private _lowerUntil;
+    uint256 private _lendersTurnUntil;
 
     constructor(IWaterfall waterfall, ICapitalProceeds capital, IERC20 stablecoin) {
         VEHICLE = IVehicle(msg.sender);
@@ -69,6 +78,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         if (msg.sender != address(VEHICLE)) {
             revert Auction_NotTheVehicle(msg.sender, address(VEHICLE));
         }
+        if (block.timestamp < _lendersTurnUntil) revert Auction_TooEarly(_lendersTurnUntil);
         _open(address(0), bidUsd6, kind, document);
         _lead(bidder, bidUsd6);
         _hold(bidUsd6);
@@ -91,10 +101,12 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         if (isRunning()) revert Auction_AlreadyRunning(count);
         if (!VEHICLE.canRetire()) revert Auction_NotForSale();
         _checkSale(facility, bidUsd6, false);
+        (_floorUsd6, _lowerUntil) = (floorUsd6(), 0);
         Lot storage running = _lot;
         (running.endsAt, running.kind) = (uint40(block.timestamp + BIDDING_SECONDS), kind);
         (running.facility, running.document) = (facility, document);
-        emit AuctionOpened(++count, facility, kind, document);
+        emit FloorSet(++count, _floorUsd6);
+        emit AuctionOpened(count, facility, kind, document);
     }
 
     /// @return leftUsd6 What the price leaves once the facilities are repaid.
@@ -111,7 +123,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         for (uint256 i = 0; i < facilities.length; ++i) {
             IFacility facility = IFacility(facilities[i]);
             uint256 debtUsd6 = facility.debtUsd6();
-            if (_isInDefault(facility, debtUsd6)) {
+            if (enforced != address(0) && _isInDefault(facility, debtUsd6)) {
                 hasDefault = true;
                 // Any default keeps an auction alive. Otherwise a friendly lender could enforce a small loan, have it
                 // cured, and so keep the others from enforcing for ever.
@@ -181,7 +193,11 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         uint256 endsAt = _endsAt();
         if (block.timestamp < endsAt) revert Auction_TooEarly(endsAt);
         if (block.timestamp >= endsAt + CLOSING_SECONDS) revert Auction_TooLate(endsAt + CLOSING_SECONDS);
+        // Income that was refused could have cured the default.
+        uint256 fromAt = InflowPausable(address(WATERFALL)).inflowPausedUntil() + EXTENSION_SECONDS;
+        if (block.timestamp < fromAt) revert Auction_TooEarly(fromAt);
         Lot memory sold = _lot;
+        if (sold.bidUsd6 < _floorUsd6) revert Auction_BidTooLow(sold.bidUsd6, _floorUsd6);
         delete _lot;
         ClusterId id = _clusterId();
         uint256 left = _checkSale(sold.facility, sold.bidUsd6, true);
@@ -223,22 +239,28 @@ contract Auction is IAuction, ReentrancyGuardTransient {
 
     /// @inheritdoc IAuction
     function expire() external nonReentrant {
-        uint256 expiresAt = _endsAt() + CLOSING_SECONDS;
-        if (block.timestamp < expiresAt && !_isCured()) revert Auction_TooEarly(expiresAt);
+        uint256 expiresAt = _endsAt();
         (address bidder, uint256 bidUsd6) = (_lot.bidder, _lot.bidUsd6);
+        bool isByVote = _lot.facility == address(0);
+        // An enforced sale that cannot close must end: small bids could keep it open, and block other sales.
+        if (isByVote || _hasDefault()) {
+            if (bidUsd6 < _floorUsd6) _lowerUntil = expiresAt + BIDDING_SECONDS;
+            else expiresAt += CLOSING_SECONDS;
+            if (block.timestamp < expiresAt) revert Auction_TooEarly(expiresAt);
+        }
+        // Otherwise a row of sales that never close would keep the lenders from enforcing.
+        if (isByVote) _lendersTurnUntil = block.timestamp + LENDERS_TURN_SECONDS;
         delete _lot;
         refundableUsd6[bidder] += bidUsd6;
         emit AuctionExpired(count, bidder, bidUsd6);
     }
 
-    /// @dev An enforced sale that cannot close must end: small bids could keep it open, and block other sales.
-    function _isCured() private view returns (bool) {
+    function _hasDefault() private view returns (bool found) {
         address[] memory facilities = VEHICLE.facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
             IFacility facility = IFacility(facilities[i]);
-            if (_isInDefault(facility, facility.debtUsd6())) return false;
+            if (_isInDefault(facility, facility.debtUsd6())) return true;
         }
-        return _lot.facility != address(0);
     }
 
     function _isInDefault(IFacility facility, uint256 debtUsd6) private view returns (bool) {
@@ -258,8 +280,16 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IAuction
+    function floorUsd6() public view returns (uint256) {
+        if (isRunning()) return _floorUsd6;
+        if (block.timestamp < _lowerUntil) return _floorUsd6 - _floorUsd6 / 4;
+        return ICovenants(VEHICLE.covenants()).firstFloorUsd6();
+    }
+
+    /// @inheritdoc IAuction
     function minBidUsd6() public view returns (uint256) {
         uint256 leading = _lot.bidUsd6;
+        if (leading < _floorUsd6) return _floorUsd6;
         return leading + Math.max(Math.ceilDiv(leading * MIN_RAISE_BPS, BPS), MIN_RAISE_USD6);
     }
 

@@ -33,7 +33,7 @@ library Collateral {
         // slither-disable-next-line unused-return
         (uint256 firstEpoch,) = registry.epochRange(id);
         Financing memory financing = vehicle.financing();
-        uint256 room = _valueDown(hardware, spec.depreciationLifeSeconds, firstEpoch) * MAX_LTV_BPS / BPS;
+        uint256 room = valueDown(hardware, spec.depreciationLifeSeconds, firstEpoch) * MAX_LTV_BPS / BPS;
         (amountUsd6, limit) = (room.saturatingSub(financing.debtUsd6), LendingLimit.LoanToValue);
         room = uint256(hardware.pricePaidUsd6).saturatingSub(financing.sharesSoldUsd6);
         room = (room * hardware.acceptedGpus / hardware.plannedGpus).saturatingSub(financing.lentUsd6);
@@ -41,8 +41,8 @@ library Collateral {
     }
 
     /// @dev What the accepted GPUs cost, written off in a straight line since the cluster went live.
-    function _valueDown(Hardware memory hardware, uint256 life, uint256 firstEpoch)
-        private
+    function valueDown(Hardware memory hardware, uint256 life, uint256 firstEpoch)
+        internal
         view
         returns (uint256)
     {

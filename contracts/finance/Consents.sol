@@ -6,7 +6,6 @@ import {IAuthority} from "../access/interfaces/IAuthority.sol";
 import {Powers} from "../access/Powers.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {ICovenants} from "./ICovenants.sol";
-import {IOffering} from "./IOffering.sol";
 import {Consent, IVehicle, NOTICE, Office, SILENCE} from "./IVehicle.sol";
 
 /// @notice Records the consents of a cluster's offices. See IVehicle.
@@ -22,25 +21,20 @@ abstract contract Consents is IVehicle, Authorised {
     /// @notice How long the others wait for an office that says nothing, in seconds.
     uint256 public constant SILENCE_SECONDS = SILENCE;
 
+    /// @inheritdoc IVehicle
+    address public sponsor;
+    /// @inheritdoc IVehicle
+    ClusterId public clusterId;
+    /// @inheritdoc IVehicle
+    address public governor;
+    /// @inheritdoc IVehicle
+    uint40 public sponsorSince;
+
     mapping(bytes32 callId => mapping(Office office => Consent)) private _consents;
-
-    /// @dev The last change of payee that sponsor and TRUSTEE both agreed to.
-    bytes32 private _payeeChange;
-
-    // ------------------------------------------------------------------ given by the Vehicle
+    /// @dev The lenders' office has several holders, and each must agree.
+    mapping(bytes32 callId => mapping(address agent => Consent)) private _agentConsents;
 
     function _covenants() internal view virtual returns (ICovenants);
-
-    function _governor() internal view virtual returns (address);
-
-    function _clusterId() internal view virtual returns (ClusterId);
-
-    function _sponsor() internal view virtual returns (address);
-
-    /// @dev See IVehicle.leadAgent.
-    function _leadAgent() internal view virtual returns (address agent, bool isInDefault);
-
-    // ------------------------------------------------------------------ consents
 
     /// @inheritdoc IVehicle
     function consent(address target, bytes calldata data, bool agreed) external {
@@ -52,12 +46,12 @@ abstract contract Consents is IVehicle, Authorised {
             Office office = Office(i);
             if (!_holds(msg.sender, office)) continue;
             isOffice = true;
-            _consents[callId][office] =
-                Consent({account: msg.sender, givenAt: uint40(block.timestamp), agreed: agreed});
+            Consent storage given =
+                office == Office.LeadAgent ? _agentConsents[callId][msg.sender] : _consents[callId][office];
+            (given.account, given.givenAt, given.agreed) = (msg.sender, uint40(block.timestamp), agreed);
             emit ConsentChanged(callId, office, msg.sender, agreed, target, data);
         }
         if (!isOffice) revert Vehicle_NotAnOffice(msg.sender);
-        if (bytes4(data) == IOffering.changePayee.selector && _isAgreed(callId)) _payeeChange = callId;
     }
 
     /// @dev Spend the consents to a call, or refuse it.
@@ -68,6 +62,10 @@ abstract contract Consents is IVehicle, Authorised {
         for (uint256 i = 0; i <= uint256(type(Office).max); ++i) {
             delete _consents[callId][Office(i)];
         }
+        address[] memory agents = _covenants().lenderAgents();
+        for (uint256 i = 0; i < agents.length; ++i) {
+            delete _agentConsents[callId][agents[i]];
+        }
     }
 
     /// @inheritdoc IVehicle
@@ -76,42 +74,40 @@ abstract contract Consents is IVehicle, Authorised {
     }
 
     /// @inheritdoc IVehicle
-    function isPayeeChanging() public view returns (bool) {
-        return _isAgreed(_payeeChange);
-    }
-
-    function _isAgreed(bytes32 callId) private view returns (bool) {
-        return _consentOf(callId, Office.Sponsor).agreed && _consentOf(callId, Office.Trustee).agreed;
-    }
-
-    /// @inheritdoc IVehicle
     function consentOf(address target, bytes calldata data, Office office)
         external
         view
         returns (Consent memory given)
     {
-        return _consentOf(_callId(target, data), office);
+        bytes32 callId = _callId(target, data);
+        if (office != Office.LeadAgent) {
+            Consent storage stored = _consents[callId][office];
+            return _holds(stored.account, office) ? _unlessLapsed(stored) : given;
+        }
+        address[] memory agents = _covenants().lenderAgents();
+        for (uint256 i = 0; i < agents.length; ++i) {
+            given = _unlessLapsed(_agentConsents[callId][agents[i]]);
+            if (!given.agreed) break;
+        }
     }
 
-    function _consentOf(bytes32 callId, Office office) private view returns (Consent memory given) {
-        Consent storage stored = _consents[callId][office];
-        if (block.timestamp < stored.givenAt + CONSENT_SECONDS && _holds(stored.account, office)) {
-            return stored;
-        }
+    function _unlessLapsed(Consent storage stored) private view returns (Consent memory given) {
+        if (block.timestamp < stored.givenAt + CONSENT_SECONDS) return stored;
     }
 
     function _holds(address account, Office office) private view returns (bool isMember) {
-        if (office == Office.Sponsor) return account == _sponsor();
-        if (office == Office.Holders) return account == _governor();
+        if (office == Office.Sponsor) return account == sponsor;
+        if (office == Office.Holders) return account == governor;
         if (office == Office.Trustee) {
             // Cluster roles never have an execution delay.
             // slither-disable-next-line unused-return
-            (isMember,) = IAuthority(authority()).hasRole(Powers.over(Powers.TRUSTEE, _clusterId()), account);
+            (isMember,) = IAuthority(authority()).hasRole(Powers.over(Powers.TRUSTEE, clusterId), account);
             return isMember;
         }
-        // slither-disable-next-line unused-return
-        (address agent,) = _leadAgent();
-        return agent != address(0) && account == agent;
+        address[] memory agents = _covenants().lenderAgents();
+        for (uint256 i = 0; i < agents.length; ++i) {
+            if (agents[i] == account) return true;
+        }
     }
 
     function _callId(address target, bytes calldata data) private pure returns (bytes32) {

@@ -16,31 +16,19 @@ import {CallKind, ICovenants} from "./ICovenants.sol";
 import {IFacility} from "./IFacility.sol";
 import {ILendingVault, LendingLimit} from "./ILendingVault.sol";
 import {IOffering} from "./IOffering.sol";
-import {Consent, IVehicle, NOTICE, Office, RoutineLimits, SILENCE} from "./IVehicle.sol";
+import {Consent, Hardware, IVehicle, NOTICE, Office, RoutineLimits, SILENCE} from "./IVehicle.sol";
 
 /// @notice See ICovenants.
 contract Covenants is ICovenants {
     uint256 private constant NEVER = type(uint256).max;
 
-    /// @dev Holders can propose only after the allotment, at most 7 days after the offering closes. They get 30 more.
-    uint256 private constant FIRST_VOTE_SECONDS = 37 days;
+    /// @dev A loan has a say if it is owed more than one of so many parts of all debt.
+    uint256 private constant DEBT_PARTS = 20;
 
-    /// @dev Half of what a bid leaves for the next, so that daily bids cannot stop refinancing.
-    uint256 private constant TIME_TO_BID = 12 hours;
+    uint256 private constant WEEK_EPOCHS = 168;
 
     /// @dev The position of `payee` among the arguments of `IFacility.open`.
     uint256 private constant PAYEE_ARGUMENT = 4;
-
-    /// @dev The decisions on one call. Without a lead agent, `agent` is a copy of `trustee`.
-    struct Decisions {
-        Consent sponsor;
-        Consent trustee;
-        Consent agent;
-        Consent holders;
-        bool isInDefault;
-        uint256 sponsorSince;
-        uint256 closesAt;
-    }
 
     IVehicle public immutable VEHICLE;
     address private immutable AUTHORITY;
@@ -86,8 +74,9 @@ contract Covenants is ICovenants {
             // An issuer is the admin of no other roles than its cluster's operator and transfer agent.
             bool isGrant = selector == IAccessManager.grantRole.selector;
             if (isGrant || selector == IAccessManager.revokeRole.selector) {
-                if (_argument(data, 0) != Powers.over(Powers.OPERATOR, _clusterId())) return CallKind.Other;
-                return isGrant ? CallKind.AppointOperator : CallKind.DismissOperator;
+                bool isOperator = _argument(data, 0) == Powers.over(Powers.OPERATOR, _clusterId());
+                if (isOperator) return isGrant ? CallKind.AppointOperator : CallKind.DismissOperator;
+                return isGrant ? CallKind.AppointTransferAgent : CallKind.Other;
             }
         } else if (target == RELATED) {
             if (selector == IRelatedParties.declare.selector) return CallKind.DeclareRelated;
@@ -106,77 +95,49 @@ contract Covenants is ICovenants {
     /// @inheritdoc ICovenants
     function readyAt(address target, bytes calldata data) external view returns (uint256 ready) {
         CallKind kind = kindOf(target, data);
-        Decisions memory given;
-        given.sponsor = _consentOf(target, data, Office.Sponsor);
-        given.trustee = _consentOf(target, data, Office.Trustee);
-        given.holders = _consentOf(target, data, Office.Holders);
-        given.sponsorSince = VEHICLE.sponsorSince();
-        given.closesAt = OFFERING.termsOf(_clusterId()).closesAt;
-        address agent;
-        (agent, given.isInDefault) = VEHICLE.leadAgent();
-        given.agent = agent == address(0) ? given.trustee : _consentOf(target, data, Office.LeadAgent);
-
+        Consent memory holders = _consentOf(target, data, Office.Holders);
         Office missing;
-        (ready, missing) = _byOffices(kind, given);
-        if (given.holders.agreed && kind >= CallKind.ReplaceSponsor && kind <= CallKind.AppointOperator) {
-            if (kind != CallKind.ReplaceSponsor && agent != address(0) && _objects(given.agent)) {
-                missing = Office.LeadAgent;
-            } else if (kind != CallKind.AppointOperator || !_objects(given.trustee)) {
-                ready = Math.min(ready, given.holders.givenAt + NOTICE);
-            }
+        (ready, missing) = _withOffices(kind, target, data, holders.agreed);
+        uint256 noticeEndsAt = holders.givenAt + NOTICE;
+        if (kind == CallKind.ChangePayee) ready = Math.max(ready, noticeEndsAt);
+        if (holders.agreed && kind >= CallKind.ReplaceSponsor && kind <= CallKind.AppointOperator) {
+            ready = Math.min(ready, noticeEndsAt);
         }
         if (ready == NEVER) revert IVehicle.Vehicle_ConsentMissing(missing);
     }
 
-    /// @return ready When the last of the four is satisfied; NEVER if `missing` blocks the call.
-    function _byOffices(CallKind kind, Decisions memory given)
+    /// @return ready When all who decide are satisfied; NEVER if `missing` is not.
+    function _withOffices(CallKind kind, address target, bytes calldata data, bool hasYes)
         private
-        pure
+        view
         returns (uint256 ready, Office missing)
     {
-        if (!given.trustee.agreed) return (NEVER, Office.Trustee);
-        uint256 notice = kind == CallKind.ChangePayee ? NOTICE : 0;
-        uint256 silentUntil = given.trustee.givenAt + SILENCE;
-        uint256 overruledAt = given.isInDefault && given.agent.agreed && kind != CallKind.WindUp
-            ? Math.max(given.trustee.givenAt, given.agent.givenAt) + NOTICE
-            : NEVER;
-        ready = given.trustee.givenAt + notice;
-
-        uint256 sponsorAt =
-            _satisfiedAt(given.sponsor, notice, Math.max(silentUntil, given.sponsorSince + SILENCE));
-        ready = Math.max(ready, Math.min(sponsorAt, overruledAt));
-        if (ready == NEVER) return (NEVER, Office.Sponsor);
-
-        if (kind == CallKind.ChangeDeal) silentUntil = NEVER;
-        // A lender that could block its own repayment could force a sale.
-        if (kind != CallKind.Refinance) {
-            ready = Math.max(ready, _satisfiedAt(given.agent, notice, silentUntil));
+        Consent memory given = _consentOf(target, data, Office.Trustee);
+        if (!given.agreed) return (NEVER, Office.Trustee);
+        ready = given.givenAt;
+        given = _consentOf(target, data, Office.Sponsor);
+        if (given.givenAt == 0) ready = Math.max(ready, VEHICLE.sponsorSince()) + SILENCE;
+        else if (!given.agreed) return (NEVER, Office.Sponsor);
+        if (kind == CallKind.ChangeDeal && lenderAgents().length != 0) {
+            if (!_consentOf(target, data, Office.LeadAgent).agreed) return (NEVER, Office.LeadAgent);
         }
-        if (ready == NEVER) return (NEVER, Office.LeadAgent);
-
-        silentUntil = Math.max(silentUntil, given.closesAt + FIRST_VOTE_SECONDS);
-        if (kind >= CallKind.ChangeDeal) {
-            ready = Math.max(ready, _satisfiedAt(given.holders, 0, silentUntil));
-        } else if (kind == CallKind.AppointOperator) {
-            ready = Math.max(ready, Math.min(_satisfiedAt(given.holders, 0, silentUntil), overruledAt));
-        } else if (_objects(given.holders)) {
-            ready = Math.max(ready, overruledAt);
+        if (!hasYes && kind != CallKind.Other && kind != CallKind.DismissOperator) {
+            return (NEVER, Office.Holders);
         }
-        return (ready, Office.Holders);
     }
 
-    /// @dev An office that agrees late makes nobody wait longer than its silence would.
-    function _satisfiedAt(Consent memory given, uint256 notice, uint256 silentUntil)
-        private
-        pure
-        returns (uint256)
-    {
-        if (given.agreed) return Math.min(given.givenAt + notice, silentUntil);
-        return _objects(given) ? NEVER : silentUntil;
-    }
-
-    function _objects(Consent memory given) private pure returns (bool) {
-        return !given.agreed && given.givenAt != 0;
+    /// @inheritdoc ICovenants
+    function lenderAgents() public view returns (address[] memory agents) {
+        agents = VEHICLE.facilities();
+        uint256 totalUsd6 = VEHICLE.financing().debtUsd6;
+        uint256 count = 0;
+        for (uint256 i = 0; i < agents.length; ++i) {
+            IFacility facility = IFacility(agents[i]);
+            if (facility.debtUsd6() * DEBT_PARTS > totalUsd6) agents[count++] = facility.agent();
+        }
+        assembly ("memory-safe") {
+            mstore(agents, count)
+        }
     }
 
     function _consentOf(address target, bytes calldata data, Office office)
@@ -191,47 +152,42 @@ contract Covenants is ICovenants {
 
     /// @inheritdoc ICovenants
     function checkRoutine(ClusterSpec memory spec) external view {
-        bytes memory refusal = _refusalOf(spec);
-        if (refusal.length == 0) return;
-        assembly ("memory-safe") {
-            revert(add(refusal, 0x20), mload(refusal))
+        // Without reports, the Waterfall cannot leave a specification behind, and `distribute` reads each one.
+        uint256 epoch = Epochs.epochAt(block.timestamp);
+        uint256 since = REGISTRY.specEpochAt(_clusterId(), epoch);
+        uint256 firstEpoch = _firstEpoch();
+        uint256 reported = Math.max(firstEpoch, ORACLE.reading(_clusterId()).epoch);
+        if (firstEpoch != 0 && reported + WEEK_EPOCHS < since && epoch < since + WEEK_EPOCHS) {
+            revert IVehicle.Vehicle_ReportsBehind(Epochs.startOf(since + WEEK_EPOCHS));
         }
+        checkCharter(spec);
     }
 
-    /// @dev The encoded error that says why `spec` is not routine; empty if it is. Overwrites `spec`.
-    function _refusalOf(ClusterSpec memory spec) private view returns (bytes memory) {
-        // slither-disable-next-line unused-return
-        (ClusterSpec memory current,) = REGISTRY.specAt(_clusterId(), Epochs.epochAt(block.timestamp));
+    /// @inheritdoc ICovenants
+    function checkCharter(ClusterSpec memory spec) public view {
+        ClusterSpec memory current = _specIn(Epochs.epochAt(block.timestamp));
         (uint32 gpus, uint32 tariff) = (spec.gpuCount, spec.tariffUsd6PerKwh);
         uint32 rate = spec.contractedRateUsd6PerGpuHour;
         (spec.gpuSetRoot, spec.documentsRoot) = (current.gpuSetRoot, current.documentsRoot);
         (spec.gpuCount, spec.tariffUsd6PerKwh) = (current.gpuCount, current.tariffUsd6PerKwh);
         spec.contractedRateUsd6PerGpuHour = current.contractedRateUsd6PerGpuHour;
-        if (_hashOf(spec) != _hashOf(current)) return abi.encodePacked(IVehicle.Vehicle_NotRoutine.selector);
+        if (keccak256(abi.encode(spec)) != keccak256(abi.encode(current))) {
+            revert IVehicle.Vehicle_NotRoutine();
+        }
 
         RoutineLimits memory limits = VEHICLE.routineLimits();
         // Until the cluster is live, nobody has lent against GPUs that could go missing.
-        uint256 fewest = VEHICLE.testEndsWith() == 0 ? 1 : current.gpuCount;
+        uint256 fewest = _firstEpoch() == 0 ? 1 : current.gpuCount;
         // A value that was raised above its cap by vote must not block the replacement of a GPU.
         uint256 max = Math.max(limits.maxGpus, current.gpuCount);
-        if (gpus < fewest || gpus > max) return _outOfRange("gpuCount", gpus, fewest, max);
-        max = Math.max(limits.maxTariffUsd6PerKwh, current.tariffUsd6PerKwh);
-        if (tariff > max) return _outOfRange("tariffUsd6PerKwh", tariff, 0, max);
+        _check("gpuCount", gpus, fewest, max);
+        _check("tariffUsd6PerKwh", tariff, 0, Math.max(limits.maxTariffUsd6PerKwh, current.tariffUsd6PerKwh));
         max = Math.max(limits.maxContractedRateUsd6PerGpuHour, current.contractedRateUsd6PerGpuHour);
-        if (rate > max) return _outOfRange("contractedRateUsd6PerGpuHour", rate, 0, max);
-        return "";
+        _check("contractedRateUsd6PerGpuHour", rate, 0, max);
     }
 
-    function _hashOf(ClusterSpec memory spec) private pure returns (bytes32) {
-        return keccak256(abi.encode(spec));
-    }
-
-    function _outOfRange(string memory term, uint256 value, uint256 minimum, uint256 maximum)
-        private
-        pure
-        returns (bytes memory)
-    {
-        return abi.encodeWithSelector(IVehicle.Vehicle_TermOutOfRange.selector, term, value, minimum, maximum);
+    function _check(string memory term, uint256 value, uint256 min, uint256 max) private pure {
+        if (value < min || value > max) revert IVehicle.Vehicle_TermOutOfRange(term, value, min, max);
     }
 
     // ------------------------------------------------------------------ loans
@@ -245,6 +201,16 @@ contract Covenants is ICovenants {
     }
 
     /// @inheritdoc ICovenants
+    function checkSweep(address facility) external view {
+        address[] memory facilities = VEHICLE.facilities();
+        for (uint256 i = facilities.length - 1; facilities[i] != facility; --i) {
+            if (IFacility(facilities[i]).debtUsd6() != 0) {
+                revert ILendingVault.Facility_OwedBehind(facilities[i]);
+            }
+        }
+    }
+
+    /// @inheritdoc ICovenants
     function payee() public view returns (address) {
         return OFFERING.termsOf(_clusterId()).payee;
     }
@@ -254,24 +220,34 @@ contract Covenants is ICovenants {
         ClusterId id = _clusterId();
         (ClusterSpec memory spec, uint32 fromEpoch) = REGISTRY.scheduledSpec(id);
         // Its cost would rank before a lender who had no say in it.
-        if (fromEpoch != 0 && _refusalOf(spec).length != 0) return (0, LendingLimit.SpecScheduled);
-        uint256 endsAt = IAuction(VEHICLE.auction()).lot().endsAt;
-        if (refinanced != address(0)) {
-            // A deposit that does not cure the default is lost to a low bid, unless its lender has time to bid.
-            if (endsAt != 0 && endsAt < block.timestamp + TIME_TO_BID) {
-                return (0, LendingLimit.AuctionRunning);
+        if (fromEpoch != 0) {
+            try this.checkCharter(spec) {}
+            catch {
+                return (0, LendingLimit.SpecScheduled);
             }
-            // Refinancing is repayment. Not even a dispute stops it, since the old lender could start one.
-            return (IFacility(refinanced).debtUsd6(), LendingLimit.RefinancedDebt);
         }
-
         address[] memory facilities = VEHICLE.facilities();
+        bool isAhead = true;
         for (uint256 i = 0; i < facilities.length; ++i) {
-            if (IFacility(facilities[i]).isInDefault()) return (0, LendingLimit.InDefault);
+            address other = facilities[i];
+            if (other == msg.sender) isAhead = false;
+            if (other == refinanced || (refinanced != address(0) && !isAhead)) continue;
+            if (IFacility(other).isInDefault()) return (0, LendingLimit.InDefault);
+            if (isAhead && IFacility(other).isSwept()) return (0, LendingLimit.SweptAhead);
         }
-        if (endsAt != 0) return (0, LendingLimit.AuctionRunning);
-        if (VEHICLE.isPayeeChanging()) return (0, LendingLimit.PayeeChanging);
+        // Refinancing is repayment. Neither a dispute nor an auction stops it, since the old lender could start one.
+        if (refinanced != address(0)) return (IFacility(refinanced).debtUsd6(), LendingLimit.RefinancedDebt);
+        if (IAuction(VEHICLE.auction()).isRunning()) return (0, LendingLimit.AuctionRunning);
         return Collateral.lendableDown(VEHICLE, REGISTRY, ORACLE, id);
+    }
+
+    /// @inheritdoc ICovenants
+    function firstFloorUsd6() external view returns (uint256) {
+        uint256 firstEpoch = _firstEpoch();
+        Hardware memory hardware = VEHICLE.hardware();
+        uint256 bookUsd6 =
+            Collateral.valueDown(hardware, _specIn(firstEpoch).depreciationLifeSeconds, firstEpoch);
+        return Math.max(bookUsd6 - bookUsd6 / 4, Math.ceilDiv(hardware.pricePaidUsd6, 10));
     }
 
     /// @dev 0 for the most senior facility; NEVER for an account that is none.
@@ -281,6 +257,17 @@ contract Covenants is ICovenants {
             if (facilities[i] == account) return i;
         }
         return NEVER;
+    }
+
+    function _specIn(uint256 epoch) private view returns (ClusterSpec memory spec) {
+        // slither-disable-next-line unused-return
+        (spec,) = REGISTRY.specAt(_clusterId(), epoch);
+    }
+
+    /// @dev 0 until the cluster is live.
+    function _firstEpoch() private view returns (uint256 epoch) {
+        // slither-disable-next-line unused-return
+        (epoch,) = REGISTRY.epochRange(_clusterId());
     }
 
     function _clusterId() private view returns (ClusterId) {

@@ -18,7 +18,6 @@ import {ClusterStatus, IClusterRegistry} from "../registry/interfaces/IClusterRe
 import {ITranche} from "../revenue/interfaces/ITranche.sol";
 import {IWaterfall} from "../revenue/interfaces/IWaterfall.sol";
 import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
-import {IERC7943Fungible} from "../share/interfaces/IERC7943Fungible.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Collateral} from "./Collateral.sol";
 import {ICovenants} from "./ICovenants.sol";
@@ -27,6 +26,7 @@ import {ILendingVault, LendingLimit, LendingSystem, LoanState} from "./ILendingV
 import {Hardware, IVehicle} from "./IVehicle.sol";
 import {Loan, LoanLib} from "./Loan.sol";
 import {Payees} from "./Payees.sol";
+import {Ranking} from "./Ranking.sol";
 
 /// @notice See ILendingVault.
 contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransient {
@@ -95,20 +95,20 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     IWaterfall public immutable WATERFALL;
     IClusterShare public immutable SHARE;
 
-    /// @notice Highest principal and rate that `open` can set, known to whoever buys shares.
+    /// @notice Highest principal, rate and payment that `open` can set, known to whoever buys shares.
     uint256 public immutable PRINCIPAL_LIMIT_USD6;
     uint256 public immutable RATE_LIMIT_BPS;
+    uint256 public immutable PAYMENT_LIMIT_BPS;
 
     /// @inheritdoc ITranche
     ClusterId public immutable clusterId;
     /// @inheritdoc IFacility
     address public immutable vehicle;
-    /// @inheritdoc IFacility
-    address public agent;
 
     Loan private _loan;
     Book private _book;
     mapping(address lender => Account) private _accounts;
+    Ranking private _lenders;
 
     /// @dev The repayment table: principal after n periods, in 1/BPS. Each word holds PERIODS_PER_WORD periods with
     ///      both end points, so a lookup reads one word.
@@ -116,6 +116,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @param principalLimitUsd6 At most MAX_PRINCIPAL_USD6.
     /// @param rateLimitBps At most MAX_RATE_BPS.
+    /// @param paymentLimitBps The most principal and interest of one period, in 1/10,000 of what is lent.
     constructor(
         string memory name_,
         string memory symbol_,
@@ -123,6 +124,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         ClusterId clusterId_,
         uint256 principalLimitUsd6,
         uint256 rateLimitBps,
+        uint256 paymentLimitBps,
         LendingSystem memory system
     ) ERC20(name_, symbol_) ERC4626(system.stablecoin) Authorised(system.authority) {
         uint8 stablecoinDecimals = system.stablecoin.decimals();
@@ -138,6 +140,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         if (vehicle_ == address(0)) revert Facility_ZeroAddress();
         (vehicle, clusterId, SHARE) = (vehicle_, clusterId_, IClusterShare(share));
         (PRINCIPAL_LIMIT_USD6, RATE_LIMIT_BPS) = (principalLimitUsd6, rateLimitBps);
+        PAYMENT_LIMIT_BPS = paymentLimitBps;
         (REGISTRY, IDENTITIES) = (system.registry, system.identities);
         (ORACLE, WATERFALL) = (system.oracle, system.waterfall);
     }
@@ -155,17 +158,16 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         _checkTerm("rateBps", terms.rateBps, 0, RATE_LIMIT_BPS);
         _checkTerm("lendUntil", terms.lendUntil, block.timestamp + 1, block.timestamp + MAX_LENDING_SECONDS);
         _checkTerm("graceSeconds", terms.graceSeconds, MIN_GRACE_SECONDS, MAX_GRACE_SECONDS);
-        if (terms.payee == address(0) || terms.agent == address(0)) revert Facility_ZeroAddress();
-        (,, bool isTranche) = _served(address(this));
+        if (terms.payee == address(0)) revert Facility_ZeroAddress();
+        (,, bool isTranche) = _served();
         if (!isTranche) revert Facility_NotATranche(clusterId);
         bool isRefinancing = _covenants().checkPayee(address(this), terms.payee);
 
-        _table = _packed(table);
+        _table = _packed(table, terms.rateBps);
         (loan_.rateBps, loan_.graceSeconds) = (terms.rateBps, terms.graceSeconds);
         (loan_.startsAt, loan_.lendUntil) = (terms.lendUntil, terms.lendUntil);
         (_book.limitUsd6, _book.refinanced) = (terms.principalUsd6, isRefinancing ? terms.payee : address(0));
         emit LoanOpened(terms, table);
-        _setAgent(terms.agent);
     }
 
     function _checkTerm(string memory term, uint256 value, uint256 minimum, uint256 maximum) private pure {
@@ -174,18 +176,23 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         }
     }
 
-    function _packed(uint16[] calldata table)
+    function _packed(uint16[] calldata table, uint256 rateBps)
         private
-        pure
+        view
         returns (uint256[MAX_PERIODS / PERIODS_PER_WORD] memory words)
     {
         _checkTerm("periods", table.length, 1, MAX_PERIODS);
         uint256 last = table.length - 1;
         uint256 limit = BPS;
         words[0] = BPS;
-        for (uint256 i = 0; i < last; ++i) {
+        // The words are zero from the last point on.
+        if (table[last] != 0) revert Facility_TablePointTooHigh(last, table[last], 0);
+        for (uint256 i = 0; i <= last; ++i) {
             uint256 point = table[i];
             if (point > limit) revert Facility_TablePointTooHigh(i, point, limit);
+            uint256 interest = limit * rateBps * PERIOD_SECONDS / LoanLib.INTEREST_SCALE;
+            _checkTerm("paymentBps", limit - point + interest, 0, PAYMENT_LIMIT_BPS);
+            if (i == last) break;
             limit = point;
             uint256 period = i + 1;
             words[period / PERIODS_PER_WORD] |= point << POINT_BITS * (period % PERIODS_PER_WORD);
@@ -193,45 +200,31 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
                 words[period / PERIODS_PER_WORD - 1] |= point << POINT_BITS * PERIODS_PER_WORD;
             }
         }
-        // The words are zero from the last point on.
-        if (table[last] != 0) revert Facility_TablePointTooHigh(last, table[last], 0);
     }
 
     /// @inheritdoc ILendingVault
     function sweepCash(bool on, bytes32 document) external onlyPower(Powers.TRUSTEE, clusterId) {
+        if (on) _covenants().checkSweep(address(this));
         _loan.isSwept = on;
         emit CashSweepOrdered(msg.sender, on, document);
     }
 
+    /// @inheritdoc IFacility
+    function agent() public view returns (address largest) {
+        largest = _lenders.accounts[1];
+        // A thief may hold the key of a blocked wallet.
+        if (!IDENTITIES.canSend(largest)) return address(0);
+    }
+
     /// @inheritdoc ILendingVault
-    function setAgent(address account) external {
-        if (msg.sender != agent) {
-            // While lending is open, the first lender is a majority only by chance.
-            bool isReplaceable = block.timestamp >= _loan.startsAt || _isLate(0) || _isBlocked(agent);
-            if (!isReplaceable || 2 * balanceOf(msg.sender) <= totalSupply()) {
-                revert Facility_NotTheAgent(msg.sender, agent);
-            }
-            _checkNotFrozen(msg.sender);
-        }
-        if (_isBlocked(msg.sender)) revert IERC7943Fungible.ERC7943CannotSend(msg.sender);
-        _setAgent(account);
+    function setAgent(address account) external view {
+        if (account != agent()) revert Facility_NotTheAgent(account, agent());
     }
 
     /// @inheritdoc IFacility
     function mayEnforce(address account, uint256 waitSeconds) external view returns (bool) {
-        if (_isBlocked(account)) return false;
-        return account == agent || (4 * balanceOf(account) > totalSupply() && _isLate(waitSeconds));
-    }
-
-    /// @dev A thief may hold the key of a blocked wallet.
-    function _isBlocked(address account) private view returns (bool) {
-        return !IDENTITIES.canSend(account);
-    }
-
-    function _setAgent(address account) private {
-        if (account == address(0)) revert Facility_ZeroAddress();
-        emit AgentChanged(agent, account);
-        agent = account;
+        if (!IDENTITIES.canSend(account)) return false;
+        return account == agent() || (4 * balanceOf(account) > totalSupply() && _isLate(waitSeconds));
     }
 
     // ------------------------------------------------------------------ lending
@@ -243,6 +236,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         nonReentrant
         returns (uint256 shares)
     {
+        if (assets == type(uint256).max) (assets,) = lendable();
         shares = previewDeposit(assets);
         _deposit(msg.sender, receiver, assets, shares);
     }
@@ -329,8 +323,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @dev Whether the table applies. If not, the whole debt is due.
     function _mayStayOut(Loan memory loan_, uint256 timestamp) private view returns (bool) {
-        bool isSwept = loan_.isSwept && timestamp >= loan_.startsAt;
-        return !isSwept && REGISTRY.statusOf(clusterId) != ClusterStatus.Retired;
+        bool isSweeping = loan_.isSwept && timestamp >= loan_.startsAt;
+        return !isSweeping && REGISTRY.statusOf(clusterId) != ClusterStatus.Retired;
     }
 
     /// @inheritdoc ILendingVault
@@ -360,7 +354,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @inheritdoc IFacility
     function debtUsd6() public view returns (uint256) {
-        (uint256 assignedUsd6,,) = _served(address(this));
+        (uint256 assignedUsd6,,) = _served();
         return _owedUp(_loan) - (assignedUsd6 - _book.bookedUsd6);
     }
 
@@ -407,7 +401,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @dev Uses the Waterfall's totals, because anyone may already have called `withdrawTranche`.
     function _collect() private returns (uint256 amountUsd6) {
-        (uint256 assignedUsd6, uint256 paidUsd6,) = _served(address(this));
+        (uint256 assignedUsd6, uint256 paidUsd6,) = _served();
         amountUsd6 = assignedUsd6 - _book.bookedUsd6;
         if (amountUsd6 == 0) return 0;
         Loan memory loan_ = _accrued();
@@ -418,16 +412,12 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         if (assignedUsd6 != paidUsd6) WATERFALL.withdrawTranche(clusterId, address(this));
     }
 
-    /// @dev What the Waterfall has assigned to `facility` so far, and paid.
-    function _served(address facility)
-        private
-        view
-        returns (uint256 assignedUsd6, uint256 paidUsd6, bool isTranche)
-    {
+    /// @dev What the Waterfall has assigned to this facility so far, and paid.
+    function _served() private view returns (uint256 assignedUsd6, uint256 paidUsd6, bool isTranche) {
         (address[] memory tranches, uint256[] memory assigned, uint256[] memory paid) =
             WATERFALL.tranches(clusterId);
         for (uint256 i = 0; i < tranches.length; ++i) {
-            if (tranches[i] == facility) return (assigned[i], paid[i], true);
+            if (tranches[i] == address(this)) return (assigned[i], paid[i], true);
         }
     }
 
@@ -458,15 +448,11 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         IERC20(asset()).safeTransfer(payee, amountUsd6);
     }
 
-    function _checkNotFrozen(address account) private view {
-        if (SHARE.getFrozenTokens(account) == FROZEN_WHOLE) revert Facility_Frozen(account);
-    }
-
     // ------------------------------------------------------------------ vault shares
 
     /// @inheritdoc ERC20
     function _update(address from, address to, uint256 amount) internal override {
-        if (from != address(0)) _checkNotFrozen(from);
+        if (from != address(0) && SHARE.getFrozenTokens(from) == FROZEN_WHOLE) revert Facility_Frozen(from);
         _move(from, to, amount, false);
         // The facility's own rules have passed, so the share's can only refuse the country.
         (Refusal refusal, uint256 country) = _refusalOf(address(SHARE), to, 0);
@@ -483,7 +469,6 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         address successor = Payees.successorOf(SHARE, lost);
         if (successor == lost) revert Facility_NotRecovered(lost);
         _move(lost, successor, balanceOf(lost), true);
-        if (lost == agent) _setAgent(successor);
     }
 
     function _move(address from, address to, uint256 amount, bool forced) private {
@@ -491,6 +476,10 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         _settle(to);
         IDENTITIES.beforeMove(from, to, amount, balanceOf(from), balanceOf(to), forced);
         super._update(from, to, amount);
+        address previous = _lenders.accounts[1];
+        if (from != address(0)) _lenders.update(from, balanceOf);
+        _lenders.update(to, balanceOf);
+        if (_lenders.accounts[1] != previous) emit AgentChanged(previous, _lenders.accounts[1]);
     }
 
     function _settle(address lender) private {
@@ -519,27 +508,17 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @inheritdoc ERC4626
     /// @dev No virtual shares: nobody can change the debt by a donation, and MIN_SUPPLY bounds the rounding.
-    function _convertToShares(uint256 assets, Math.Rounding rounding)
-        internal
-        view
-        override
-        returns (uint256)
-    {
+    function _convertToShares(uint256 assets, Math.Rounding mode) internal view override returns (uint256) {
         uint256 supply = totalSupply();
         if (supply == 0) return assets;
         uint256 owed = totalAssets();
-        return owed == 0 ? 0 : assets.mulDiv(supply, owed, rounding);
+        return owed == 0 ? 0 : assets.mulDiv(supply, owed, mode);
     }
 
     /// @inheritdoc ERC4626
-    function _convertToAssets(uint256 shares, Math.Rounding rounding)
-        internal
-        view
-        override
-        returns (uint256)
-    {
+    function _convertToAssets(uint256 shares, Math.Rounding mode) internal view override returns (uint256) {
         uint256 supply = totalSupply();
-        return supply == 0 ? shares : shares.mulDiv(totalAssets(), supply, rounding);
+        return supply == 0 ? shares : shares.mulDiv(totalAssets(), supply, mode);
     }
 
     // ------------------------------------------------------------------ views
@@ -568,6 +547,11 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @inheritdoc ILendingVault
     function minMint() public view returns (uint256 shares) {
+        IFacility refinanced = IFacility(_book.refinanced);
+        if (address(refinanced) != address(0) && (refinanced.isInDefault() || refinanced.isSwept())) {
+            // Interest accrues while the deposit waits to be mined.
+            return MIN_SUPPLY.max(previewDeposit(refinanced.debtUsd6().saturatingSub(MIN_SUPPLY / 2)));
+        }
         if (totalSupply() != 0) return 1;
         shares = uint256(_book.limitUsd6) * MIN_FIRST_DEPOSIT_BPS / BPS;
         // Loans pay only for accepted GPUs. Without scaling, a small first delivery could not be financed.
@@ -587,6 +571,11 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     }
 
     /// @inheritdoc IFacility
+    function isSwept() external view returns (bool) {
+        return _loan.isSwept;
+    }
+
+    /// @inheritdoc IFacility
     function lentUsd6() external view returns (uint256) {
         return _loan.lentUsd6;
     }
@@ -601,8 +590,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
                 rateBps: loan_.rateBps,
                 lendUntil: loan_.lendUntil,
                 graceSeconds: loan_.graceSeconds,
-                payee: agent == address(0) ? address(0) : _payee(),
-                agent: agent
+                payee: loan_.lendUntil == 0 ? address(0) : _payee(),
+                agent: agent()
             }),
             startsAt: loan_.startsAt,
             isSwept: loan_.isSwept,

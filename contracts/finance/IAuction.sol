@@ -25,18 +25,21 @@ struct Lot {
 ///
 ///         1. `IVehicle.windUp` or `enforce` opens the auction with a first bid. One runs at a time.
 ///         2. Attested wallets bid for BIDDING_SECONDS. Bids are paid in full. Outbid money can be withdrawn.
-///         3. Anyone calls `close` within CLOSING_SECONDS. The price goes to the facilities by seniority, then to the
-///            operator's unpaid cost, then to the holders.
-///         4. Otherwise anyone calls `expire`, and the leading bid can be withdrawn. An enforced sale can expire as
-///            soon as no facility is in default.
+///         3. If the leading bid reaches the floor, anyone calls `close` within CLOSING_SECONDS. The price goes to the
+///            facilities by seniority, then to the operator's unpaid cost, then to the holders.
+///         4. Otherwise anyone calls `expire`, and the leading bid can be withdrawn.
 ///
-///         **A sale leaves a facility short only if it, or a more senior one, is in default.** Opening and closing both
-///         check this, after distributing the cluster's income. Interest accrues between the two. A facility that is
-///         owed less than ten dollars counts as sound.
+///         **The floor** is `ICovenants.firstFloorUsd6` at the opening. An auction fails if it ends below its floor.
+///         One that opens within BIDDING_SECONDS of that end has three quarters of its floor, rounded up.
+///
+///         **A sale leaves a facility short only if it is enforced, and that facility or a more senior one is in
+///         default.** Opening and closing both check this, after distributing the cluster's income. Interest accrues
+///         between the two. A facility that is owed less than ten dollars counts as sound.
 ///
 /// @dev Assumes that the stablecoin's balances change only by transfers. A bid reverts if too little arrives. Machines
 ///      and legal title pass outside the chain, by the terms of sale.
 interface IAuction {
+    event FloorSet(uint256 indexed number, uint256 floorUsd6);
     /// @notice Auction `number`, counted from 1, is open. Its first BidPlaced follows. See Lot.
     event AuctionOpened(
         uint256 indexed number, address indexed facility, ProceedsKind kind, bytes32 document
@@ -59,7 +62,7 @@ interface IAuction {
     error Auction_NotInDefault(address facility);
     /// @notice `caller` is blocked, or is neither the agent of `facility` nor a lender that may enforce it.
     error Auction_CannotEnforce(address caller, address facility);
-    /// @notice The price leaves `facility` short of `debtUsd6`, and neither it nor a more senior one is in default.
+    /// @notice The price leaves `facility` short of `debtUsd6`, which this sale may not.
     error Auction_LendersUnpaid(address facility, uint256 debtUsd6);
     error Auction_NotAttested(address bidder);
     error Auction_BidTooLow(uint256 bidUsd6, uint256 minimumUsd6);
@@ -71,7 +74,8 @@ interface IAuction {
     error Auction_Short(uint256 requiredUsd6, uint256 balanceUsd6);
     error Auction_NothingToWithdraw(address bidder);
 
-    /// @notice Open an auction whose first bid has just been sent here. Caller: the Vehicle, in `windUp`.
+    /// @notice Open an auction whose first bid has just been sent here. Caller: the Vehicle, in `windUp`, but not
+    ///         in the 7 days after such an auction expired.
     function open(address bidder, uint256 bidUsd6, ProceedsKind kind, bytes32 document) external;
 
     /// @notice Open an auction because `facility` is in default. The caller makes the first bid, which can be zero, and
@@ -85,13 +89,13 @@ interface IAuction {
     function bid(uint256 bidUsd6) external;
 
     /// @notice Sell to the leading bidder: retire the cluster and divide the price. Anyone can call, from `endsAt` for
-    ///         CLOSING_SECONDS. An enforced sale needs some facility of the cluster still in default. While the
-    ///         guardian has paused the Waterfall's inflow, at most 7 days, it reverts if the operator is to be paid. If
+    ///         CLOSING_SECONDS. An enforced sale needs some facility of the cluster still in default. Reverts while
+    ///         the guardian has paused the Waterfall's inflow, at most 7 days, and for a day afterwards. If
     ///         all shares were burnt, the buyer can withdraw the holders' part.
     function close() external;
 
-    /// @notice End an auction that was not closed in time, or an enforced one while no facility is in default. Anyone
-    ///         can call. It does not distribute income first.
+    /// @notice End an auction that failed or was not closed in time, or an enforced one while no facility is in
+    ///         default. Anyone can call. It does not distribute income first.
     function expire() external;
 
     /// @notice Pay out the refundable money of `bidder`, to the payee that it set in the cluster's share. For a
@@ -108,7 +112,11 @@ interface IAuction {
     /// @notice How many auctions were opened.
     function count() external view returns (uint256);
 
-    /// @notice The leading bid plus MIN_RAISE_BPS of it, rounded up, or plus MIN_RAISE_USD6 if that is more.
+    /// @notice The lowest price of the running auction, or of one that would open now.
+    function floorUsd6() external view returns (uint256);
+
+    /// @notice The floor, until a bid reaches it. Then the leading bid plus MIN_RAISE_BPS of it, rounded up, or plus
+    ///         MIN_RAISE_USD6 if that is more.
     function minBidUsd6() external view returns (uint256);
 
     /// @notice The outbid and expired bids of `bidder` that it has not withdrawn or bid again.

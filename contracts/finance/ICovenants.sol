@@ -6,7 +6,7 @@ import {LendingLimit} from "./ILendingVault.sol";
 
 /// @notice The kinds of call that a Vehicle makes. ICovenants says who decides each.
 enum CallKind {
-    /// Holding rules, the transfer agent, or opening a loan for hardware.
+    /// Holding rules, dismissing a transfer agent, or opening a loan for hardware.
     Other,
     ChangePayee,
     ReplaceSponsor,
@@ -17,38 +17,19 @@ enum CallKind {
     WindUp,
     /// `open` with another facility as payee.
     Refinance,
-    DeclareRelated
+    DeclareRelated,
+    AppointTransferAgent
 }
 
 /// @title Covenants
 /// @notice The rules of one Vehicle: which calls it makes, who decides them, and when its facilities can lend. The
 ///         contract has only views. The Vehicle creates it.
 ///
-///         **The offices** are sponsor, TRUSTEE and lead agent. The TRUSTEE must agree. The others agree, or say
-///         nothing for SILENCE_SECONDS after the TRUSTEE's consent. An objection blocks the call. A new sponsor's
-///         silence begins when it takes office. The holders' silence is passed no earlier than 37 days after the
-///         offering closes, because they cannot vote until their shares are allotted.
-///
-///         | kind of call              | decided by                                     | notice         |
-///         |---------------------------|------------------------------------------------|----------------|
-///         | ChangeDeal                | offices and holders; only the sponsor's silence is passed | none |
-///         | WindUp, DeclareRelated    | offices and holders; the holders' silence is passed too   | none |
-///         | AppointOperator           | the same                                       | none           |
-///         | Refinance                 | the same, without the lead agent               | none           |
-///         | ChangePayee               | offices, unless the holders object             | NOTICE_SECONDS |
-///         | any other                 | offices, unless the holders object             | none           |
-///
-///         **The holders alone** can also decide three kinds, NOTICE_SECONDS after their consent:
-///
-///         | kind of call    | blocked by an objection of |
-///         |-----------------|----------------------------|
-///         | ReplaceSponsor  | nobody                     |
-///         | DismissOperator | lead agent                 |
-///         | AppointOperator | TRUSTEE, lead agent        |
-///
-///         **In default** of the lead agent's facility, TRUSTEE and lead agent can overrule the sponsor,
-///         NOTICE_SECONDS after both agreed. They also overrule the holders in the last two rows of the first table,
-///         and in AppointOperator. This never applies to WindUp: lenders sell through `IAuction.enforce`.
+///         1. A call needs the TRUSTEE and the sponsor. If the sponsor says nothing, it is passed over SILENCE_SECONDS
+///            after the TRUSTEE's consent, or after it took office. Nobody else's silence counts.
+///         2. It also needs the holders' yes, unless its kind is Other or DismissOperator.
+///         3. ChangeDeal also needs all `lenderAgents`. ChangePayee waits for NOTICE_SECONDS after the holders' yes.
+///         4. The holders alone can replace the sponsor, and dismiss or appoint an operator, after NOTICE_SECONDS.
 ///
 /// @dev Reverts with the errors of IVehicle and ILendingVault, on whose behalf it answers.
 interface ICovenants {
@@ -61,15 +42,28 @@ interface ICovenants {
     /// @notice Revert unless the TRUSTEE can schedule `spec` alone; see `IVehicle.scheduleSpec`.
     function checkRoutine(ClusterSpec calldata spec) external view;
 
+    /// @notice Revert unless `spec` is a routine change within the charter.
+    function checkCharter(ClusterSpec calldata spec) external view;
+
     /// @notice Revert unless `facility` can lend to `account`: the Offering's payee, or a more senior facility that is
     ///         owed money and whose lending has ended.
     /// @return isRefinancing Whether `account` is a facility.
     function checkPayee(address facility, address account) external view returns (bool isRefinancing);
 
+    /// @notice Revert if a facility behind `facility` is owed money; see `ILendingVault.sweepCash`.
+    function checkSweep(address facility) external view;
+
+    /// @notice The agents of the facilities that are owed over 5 % of all debt; zero for one without an agent.
+    function lenderAgents() external view returns (address[] memory);
+
+    /// @notice Three quarters of book value, and at least a tenth of the hardware's price; rounded up. Book value is
+    ///         the price of the accepted GPUs, written off evenly over the life that the cluster went live with.
+    function firstFloorUsd6() external view returns (uint256);
+
     /// @notice The Offering's current payee. It receives every loan for hardware.
     function payee() external view returns (address);
 
-    /// @notice The most that the cluster can borrow now, and the constraint that limits it. The facility adds its own
+    /// @notice The most that the caller can lend now, and the constraint that limits it. The facility adds its own
     ///         constraints; see `ILendingVault.lendable`.
     /// @param refinanced The facility that the loan repays; zero if it pays for hardware.
     function lendable(address refinanced) external view returns (uint256 amountUsd6, LendingLimit limit);

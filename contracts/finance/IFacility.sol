@@ -10,7 +10,7 @@ import {ITranche} from "../revenue/interfaces/ITranche.sol";
 /// @param graceSeconds How long a payment can be late before the loan is in default: 60 to 120 days.
 /// @param payee Receives the money that is lent: the Offering's payee, whose successors take its place. To refinance, a
 ///        more senior facility that `isRepaying`.
-/// @param agent Who acts for the lenders.
+/// @param agent Who acts for the lenders; see `IFacility.agent`. `open` ignores it since release 0.5.0.
 struct LoanTerms {
     uint64 principalUsd6;
     uint16 rateBps;
@@ -26,7 +26,7 @@ interface IFacility is ITranche {
     /// @notice Set the terms of the loan. Caller: the cluster's Vehicle. Possible again only if lending ended and
     ///         nobody lent.
     /// @param table Principal that may be outstanding at the end of each 30-day period, in 1/10,000 of what was lent: 1
-    ///        to 120 points that never rise, the last one 0.
+    ///        to 120 points that never rise, the last one 0. No period needs more than PAYMENT_LIMIT_BPS, with interest.
     function open(LoanTerms calldata terms, uint16[] calldata table) external;
 
     /// @notice Book what the Waterfall has assigned, then take at most `amountUsd6` of stablecoin from the caller, who
@@ -38,12 +38,15 @@ interface IFacility is ITranche {
     /// @notice The Vehicle that the facility obeys.
     function vehicle() external view returns (address);
 
-    /// @notice Who acts for the lenders; the zero address until the loan is open.
+    /// @notice The lender with the most vault shares. It acts for all. Zero while that wallet is blocked, or nobody lent.
     function agent() external view returns (address);
 
     /// @notice Whether payments are late beyond the grace period. Undistributed income does not count, so distribute
     ///         before acting on a default.
     function isInDefault() external view returns (bool);
+
+    /// @notice Whether a cash sweep is ordered.
+    function isSwept() external view returns (bool);
 
     /// @notice Whether lending has ended and money is owed. Only then can the loan be refinanced.
     function isRepaying() external view returns (bool);

@@ -74,14 +74,16 @@ enum LendingLimit {
     HardwarePrice,
     /// A specification is scheduled that the TRUSTEE could not set alone.
     SpecScheduled,
-    /// A facility of the cluster is in default.
+    /// A facility is in default. For a refinancing, only those count that stay ahead of it.
     InDefault,
-    /// The cluster is being sold. Refinancing stops only when less than 12 hours are left for bids.
+    /// The cluster is being sold.
     AuctionRunning,
-    /// Sponsor and TRUSTEE have agreed on a new payee.
+    /// Before release 0.5.0: sponsor and TRUSTEE have agreed on a new payee.
     PayeeChanging,
     /// The debt of the facility that is refinanced.
-    RefinancedDebt
+    RefinancedDebt,
+    /// A cash sweep for a more senior facility would leave this one nothing.
+    SweptAhead
 }
 
 /// @title Facility
@@ -93,8 +95,9 @@ enum LendingLimit {
 ///         sold.
 ///
 ///         **Refinancing.** If the payee is a more senior facility, deposits repay it, up to its debt. Total debt does
-///         not rise, so only these limits apply: Closed, InflowPaused, ClusterNotLive, VehicleReplaced, SpecScheduled,
-///         Principal and RefinancedDebt. Lending ends with the deposit that leaves less than a dollar to repay.
+///         not rise, so the limits of oracle, hardware and auction do not apply. Lending ends with the deposit that
+///         leaves less than a dollar to repay. A loan that is in default or swept takes no smaller deposit. The debt
+///         grows by the second: `deposit(type(uint256).max, …)` lends exactly what is lendable, if that is approved.
 ///
 ///         **Debt service.** Interest is simple, on principal, by the second. The table gives the principal that may be
 ///         outstanding after each period of PERIOD_SECONDS, with straight lines between. With `B` lent, `I(t)` interest
@@ -155,8 +158,9 @@ interface ILendingVault is IFacility, IERC4626 {
     error Facility_Frozen(address account);
     /// @notice `account` was not recovered in the cluster's share.
     error Facility_NotRecovered(address account);
-    /// @notice `account` is neither the agent nor a lender that can replace it now; see `setAgent`.
     error Facility_NotTheAgent(address account, address agent);
+    /// @notice A cash sweep would leave the more junior `facility` nothing, and so put it in default.
+    error Facility_OwedBehind(address facility);
 
     /// @notice Divide among the lenders what the Waterfall has assigned since the last time. Anyone can call. Interest
     ///         on the principal in it stops now.
@@ -170,17 +174,15 @@ interface ILendingVault is IFacility, IERC4626 {
     function claim(address lender) external returns (uint256 amountUsd6);
 
     /// @notice Move the vault shares of a wallet that was recovered in the cluster's share to the last wallet that
-    ///         replaced it. If it was the agent, that wallet becomes the agent. Anyone can call.
+    ///         replaced it. Anyone can call.
     function recover(address lost) external;
 
     /// @notice Order or end a cash sweep: all income after operating cost and more senior lenders repays this loan. It
-    ///         acts once lending has ended. Caller: the cluster's TRUSTEE.
+    ///         acts once lending has ended, and is refused while a more junior loan is owed money. Caller: the TRUSTEE.
     /// @param document SHA-256 of the document that says why.
     function sweepCash(bool on, bytes32 document) external;
 
-    /// @notice Replace the agent. The agent can call at any time, unless it is blocked. So can a lender with more than
-    ///         half of the vault shares who is neither blocked nor completely frozen, once lending has ended, the loan
-    ///         is in default, or the agent is blocked.
+    /// @notice Revert unless `account` is the agent. Before release 0.5.0, this call named the agent.
     function setAgent(address account) external;
 
     /// @notice The amount that can be lent now, and the constraint that limits it.
@@ -188,7 +190,8 @@ interface ILendingVault is IFacility, IERC4626 {
 
     /// @notice The minimum number of vault shares that a deposit must mint now. The first deposit mints one per 10⁻⁶
     ///         dollars and makes the terms final. It must be at least a dollar, and a tenth of principal × accepted ÷
-    ///         planned GPUs, rounded down. Until a test has passed, this view counts all planned GPUs.
+    ///         planned GPUs, rounded down. Until a test has passed, this view counts all planned GPUs. To refinance a
+    ///         loan that is in default or swept, it is the whole debt less half a dollar.
     function minMint() external view returns (uint256 shares);
 
     function loan() external view returns (LoanState memory);

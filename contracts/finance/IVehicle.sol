@@ -24,8 +24,8 @@ struct Hardware {
 }
 
 /// @notice How much of the hardware the Offering pays for.
-/// @param deliveredGpus The most GPUs that a test accepted whose planned end was in time.
-/// @param recordedGpus Of those, GPUs that the Offering knows of.
+/// @param deliveredGpus The most GPUs that a test accepted before `deliverBy`.
+/// @param recordedGpus Those that the Offering knows of. Since release 0.5.0: all of them.
 /// @param isComplete Whether missing GPUs can no longer cause a refund, and the charter's lock-ups are in force.
 struct Delivery {
     uint32 deliveredGpus;
@@ -69,8 +69,8 @@ struct Charter {
     uint16[] excludedCountries;
 }
 
-/// @notice Who has a say in a cluster: whoever built it, the holders' trustee, the agent of the most senior facility
-///         that is owed money, and the holders, through their HolderGovernor.
+/// @notice Who has a say in a cluster: whoever built it, the holders' trustee, the `ICovenants.lenderAgents`
+///         together, and the holders, through their HolderGovernor.
 enum Office {
     Sponsor,
     Trustee,
@@ -94,8 +94,7 @@ struct Consent {
 ///         **Routine** changes need only the TRUSTEE: going live, and changing the specification within the charter.
 ///
 ///         **Everything else** is a call that offices consent to. Anyone can then have the Vehicle make it. ICovenants
-///         says which offices decide each call, and after what notice. There is a lead agent only while a facility is
-///         owed money.
+///         says which offices decide each call, and after what notice.
 ///
 ///         **Every sale** is an auction; see IAuction.
 ///
@@ -105,7 +104,7 @@ struct Consent {
 ///         removed during it, or if it became more than MAX_EXTRA_EPOCHS longer than `testEpochs`.
 ///
 ///         **Delivery.** `goLive` postpones the Offering's `deliverBy` by DISPUTE_MARGIN_SECONDS. The Offering pays for
-///         a test whose planned end is at least that long before `deliverBy`, even if a dispute delays the result.
+///         every test that passes before then, also if the payee is about to be replaced.
 ///         Shares stay locked until all GPUs are paid for, or `deliverBy` has passed.
 ///
 /// @dev Assumes that the registrar compared the code of Vehicle, Covenants, Auction, governor and facilities with the
@@ -156,7 +155,7 @@ interface IVehicle {
     error Vehicle_NotTheAuction(address caller);
     /// @notice `prepare` has not named a governor of this Vehicle and cluster; it has named `governor`.
     error Vehicle_NotPrepared(address governor);
-    /// @notice The Offering knows of all delivered GPUs, or the payee is changing; and the shares cannot be unlocked.
+    /// @notice The shares are unlocked already, or cannot be unlocked yet.
     error Vehicle_NothingToRecord();
     /// @notice Only `act` calls this, with the consent of the offices.
     error Vehicle_NeedsConsent(address caller);
@@ -182,6 +181,8 @@ interface IVehicle {
     error Vehicle_SpecInUse(uint32 epoch);
     /// @notice The last Final epoch is `epoch`; the test ends with `lastEpoch`. Zeros before the cluster is live.
     error Vehicle_TestRunning(uint32 epoch, uint32 lastEpoch);
+    /// @notice Reports are over a week behind, so the next routine change is possible at `readyAt`.
+    error Vehicle_ReportsBehind(uint256 readyAt);
     error Vehicle_NotAnOffice(address caller);
     /// @notice The Vehicle never sends `selector` to `target`.
     error Vehicle_CallNotAllowed(address target, bytes4 selector);
@@ -225,20 +226,20 @@ interface IVehicle {
 
     /// @notice Schedule a routine change of the specification: new roots, a tariff and contracted rate up to the
     ///         charter's caps, or a GPU count up to the plan. Once the cluster is live, the count cannot fall. A value
-    ///         that was raised by vote above its cap can stay, but cannot rise further. Caller: the TRUSTEE.
+    ///         that was raised by vote above its cap can stay, but cannot rise further. While reports are over a week
+    ///         behind, one change a week is possible. Caller: the TRUSTEE.
     function scheduleSpec(uint32 fromEpoch, ClusterSpec calldata spec) external;
 
     /// @notice Withdraw the scheduled specification, unless it is the cluster's first. Caller: the TRUSTEE.
     function withdrawSpec() external;
 
-    /// @notice Test the GPUs, once `testEpochs` epochs after the last test's are Final. If they pass, do what
-    ///         `recordDelivery` does. Anyone can call.
+    /// @notice Test the GPUs, once `testEpochs` epochs after the last test's are Final. If they pass, tell the
+    ///         Offering, and do what `recordDelivery` does. Anyone can call.
     function accept() external returns (bool passed);
 
-    /// @notice Tell the Offering of delivered GPUs. A change of payee holds this up until two days before `deliverBy`.
-    ///         Once the Offering knows of all, or is no longer Sold, put the charter's lock-ups in force, or shorter
-    ///         ones that the offices have agreed to. Limits that wait for the end of their notice then have to be
-    ///         scheduled again. Anyone can call, once the cluster is live.
+    /// @notice Once all GPUs are accepted, or the Offering is no longer Sold, put the charter's lock-ups in force, or
+    ///         shorter ones that the offices have agreed to. Limits that wait for the end of their notice then have to
+    ///         be scheduled again. Anyone can call, once the cluster is live.
     function recordDelivery() external;
 
     // ------------------------------------------------------------------ by consent
@@ -257,7 +258,8 @@ interface IVehicle {
     ///         | a facility        | `open`                                              |
     function consent(address target, bytes calldata data, bool agreed) external;
 
-    /// @notice Make a call that the offices have consented to, once. Anyone can call.
+    /// @notice Make a call that the offices have consented to, once. Anyone can call. Before a change of payee, it ends
+    ///         a test that is complete, and pays the old payee what is due, unless the stablecoin refuses that.
     function act(address target, bytes calldata data) external returns (bytes memory answer);
 
     /// @notice Open the auction of the cluster, for a sale or a total loss. The price is the first bid. It is taken from
@@ -306,9 +308,7 @@ interface IVehicle {
     /// @notice Whether the cluster is Live or Suspended, and the Vehicle is its issuer.
     function canRetire() external view returns (bool);
 
-    /// @notice Whether sponsor and TRUSTEE agree on a new payee that is not yet in force. Loans for hardware and newly
-    ///         delivered GPUs then wait, so that the old payee is not paid for them. Only the change that both agreed
-    ///         to last counts. Money that the Offering already owes does not wait.
+    /// @notice False. Before release 0.5.0: whether money was held back for a new payee.
     function isPayeeChanging() external view returns (bool);
 
     function routineLimits() external view returns (RoutineLimits memory);
@@ -332,10 +332,11 @@ interface IVehicle {
     /// @notice The last epoch of the running acceptance test; 0 before the cluster is live.
     function testEndsWith() external view returns (uint32 epoch);
 
-    /// @notice Who speaks for the lenders, and whether that facility is in default; zeros while none is owed money.
+    /// @notice The agent of the most senior facility that is owed money, and whether that is in default; or zeros.
     function leadAgent() external view returns (address agent, bool isInDefault);
 
-    /// @notice The decision of `office` on a call; zeros if there is none, or it no longer counts.
+    /// @notice The decision of `office` on a call; zeros if there is none, or it no longer counts. For the lenders:
+    ///         that of the first agent who has not agreed, or else of the last.
     function consentOf(address target, bytes calldata data, Office office)
         external
         view

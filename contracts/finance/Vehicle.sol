@@ -59,9 +59,6 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     /// @notice How long `goLive` postpones `deliverBy`, in seconds, so that a dispute cannot outlast the last test.
     uint256 public constant DISPUTE_MARGIN_SECONDS = 14 days;
 
-    /// @dev How long before `deliverBy` a change of payee stops holding up delivered GPUs.
-    uint256 private constant LAST_RECORD_SECONDS = 2 days;
-
     /// @dev The Offering's limit for `deliverBy`.
     uint256 private constant MAX_DELIVERY_SECONDS = 3 * 365 days;
     uint256 private constant BPS = 10_000;
@@ -88,10 +85,6 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     /// @inheritdoc IVehicle
     address public immutable auction;
 
-    /// @inheritdoc IVehicle
-    address public sponsor;
-    /// @inheritdoc IVehicle
-    ClusterId public clusterId;
     uint32 private _maxTariffUsd6PerKwh;
     uint32 private _maxContractedRateUsd6PerGpuHour;
 
@@ -100,13 +93,8 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     uint16[3] private _lockedUntilDay;
     Test private _test;
     address[] private _facilities;
-
-    /// @inheritdoc IVehicle
-    address public governor;
     bool private _availableOnly;
     Delivery private _delivery;
-    /// @inheritdoc IVehicle
-    uint40 public sponsorSince;
 
     constructor(VehicleSystem memory system, address sponsor_) Authorised(system.authority) {
         if (sponsor_ == address(0)) revert Vehicle_ZeroAddress();
@@ -115,16 +103,9 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         (OFFERING, STABLECOIN) = (system.offering, system.stablecoin);
         sponsor = sponsor_;
         covenants = address(
-            new Covenants(
-                address(system.authority),
-                system.registry,
-                address(system.identities),
-                system.oracle,
-                address(system.related),
-                system.offering
-            )
+            new Covenants(authority(), REGISTRY, address(IDENTITIES), ORACLE, address(RELATED), OFFERING)
         );
-        auction = address(new Auction(system.waterfall, system.capital, system.stablecoin));
+        auction = address(new Auction(WATERFALL, CAPITAL, STABLECOIN));
     }
 
     modifier onlySelf() {
@@ -282,9 +263,10 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         gpus = Math.min(gpus, _hardware.plannedGpus);
         _hardware.acceptedGpus = uint32(gpus);
         _hardware.passedAt = uint40(Epochs.endOf(reading.epoch));
-        // The planned end counts. The actual end depends on disputes, and on when somebody calls.
-        bool isInTime = Epochs.endOf(lastEpoch) + DISPUTE_MARGIN_SECONDS <= _terms().deliverBy;
-        if (isInTime && gpus > _delivery.deliveredGpus) _delivery.deliveredGpus = uint32(gpus);
+        if (gpus > _delivery.recordedGpus && _isSold()) {
+            (_delivery.deliveredGpus, _delivery.recordedGpus) = (uint32(gpus), uint32(gpus));
+            OFFERING.recordAccepted(id, gpus);
+        }
         _recordDelivery();
     }
 
@@ -293,23 +275,13 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         if (!_recordDelivery()) revert Vehicle_NothingToRecord();
     }
 
-    function _recordDelivery() private returns (bool hasChanged) {
+    function _recordDelivery() private returns (bool) {
         Delivery storage progress = _delivery;
         if (_test.epoch == 0 || progress.isComplete) return false;
-        if (_isSold()) {
-            uint32 gpus = progress.deliveredGpus;
-            if (gpus == progress.recordedGpus) return false;
-            if (isPayeeChanging() && block.timestamp + LAST_RECORD_SECONDS < _terms().deliverBy) {
-                return false;
-            }
-            progress.recordedGpus = gpus;
-            OFFERING.recordAccepted(clusterId, gpus);
-            // Missing GPUs are refunded to the subscriber, so a buyer of its shares would bear the loss.
-            if (gpus < _hardware.plannedGpus) return true;
-            hasChanged = true;
-        }
+        // Missing GPUs are refunded to the subscriber, so a buyer of its shares would bear the loss.
+        if (_isSold() && progress.recordedGpus < _hardware.plannedGpus) return false;
         // A replaced Vehicle cannot change the holding rules.
-        if (!isIssuer()) return hasChanged;
+        if (!isIssuer()) return false;
         progress.isComplete = true;
         emit DeliveryCompleted(clusterId, progress.recordedGpus);
         address share_ = share();
@@ -327,9 +299,14 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
 
     /// @inheritdoc IVehicle
     function act(address target, bytes calldata data) external nonReentrant returns (bytes memory answer) {
-        // Undistributed income can cure a default.
-        (, bool isInDefault) = leadAgent();
-        if (isInDefault) WATERFALL.distribute(clusterId);
+        if (bytes4(data) == IOffering.changePayee.selector) {
+            // What the payee has earned is not its successor's. Each call reverts if there is nothing to do. Neither
+            // can be made to fail by too little gas: what follows needs more than the 64th part that would be left.
+            // slither-disable-start unused-return
+            try this.accept() {} catch {}
+            try OFFERING.release(clusterId) {} catch {}
+            // slither-disable-end unused-return
+        }
         bytes32 callId = _spendConsents(target, data);
         emit CallMade(callId, msg.sender, target, data);
         return Address.functionCall(target, data);
@@ -428,31 +405,16 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IVehicle
-    function leadAgent() public view returns (address agent, bool isInDefault) {
+    function leadAgent() external view returns (address agent, bool isInDefault) {
         for (uint256 i = 0; i < _facilities.length; ++i) {
             IFacility facility = IFacility(_facilities[i]);
             if (facility.debtUsd6() != 0) return (facility.agent(), facility.isInDefault());
         }
     }
 
-    /// @inheritdoc Consents
-    function _leadAgent() internal view override returns (address agent, bool isInDefault) {
-        return leadAgent();
-    }
-
-    /// @inheritdoc Consents
-    function _clusterId() internal view override returns (ClusterId) {
-        return clusterId;
-    }
-
-    /// @inheritdoc Consents
-    function _sponsor() internal view override returns (address) {
-        return sponsor;
-    }
-
-    /// @inheritdoc Consents
-    function _governor() internal view override returns (address) {
-        return governor;
+    /// @inheritdoc IVehicle
+    function isPayeeChanging() external pure returns (bool) {
+        return false;
     }
 
     /// @inheritdoc Consents

@@ -80,6 +80,8 @@ contract TestVehicle {
         return false;
     }
 
+    function checkSweep(address) external view {}
+
     function payee() external view returns (address) {
         return _payees[msg.sender];
     }

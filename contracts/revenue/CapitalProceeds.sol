@@ -182,6 +182,8 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
             if (successor == address(0)) break;
             owner = successor;
         }
+        // A wallet that was recovered in another cluster is lost here too.
+        if (!share.canSend(owner)) revert CapitalProceeds_Frozen(clusterId, owner);
         return share.payeeOf(owner);
     }
 

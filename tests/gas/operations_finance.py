@@ -77,9 +77,9 @@ def _wound_up(raised: Raise, trustee: AccountAPI) -> dict[str, int]:
     call = vehicle.windUp.encode_input(buyer, price, 0, b"\x55" * 32)
     consent = vehicle.consent(vehicle, call, True, sender=trustee)
     vehicle.consent(vehicle, call, True, sender=raised.sponsor)
+    raised.holders_answer(vehicle, call)
     raised.scenario.give_usd(buyer, price)
     raised.scenario.system.stablecoin.approve(vehicle, price, sender=buyer)
-    travel_to(int(vehicle.readyAt(vehicle, call)))
     receipts = {"consent": consent, "wind_up": vehicle.act(vehicle, call, sender=buyer)}
     auction, rival = raised.auction, raised.sponsor
     raised.scenario.attest(rival)

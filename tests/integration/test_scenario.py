@@ -17,14 +17,16 @@ from rackstream.dev.scenario.summary import as_json, print_summary
 
 TROUBLED = replace(
     PRESETS["default"],
-    months=9,
+    months=10,
+    refused_sale_month=1,
     loans=(LoanPlan(900_000 * USD, 1_000, 36), LoanPlan(380_000 * USD, 1_500, 24)),
     rents=(RentFrom(1, 2_200_000), RentFrom(2, 1_200_000), RentFrom(4, 0)),
     coverage_bps=12_500,
     resale_usd6=15_000 * USD,
+    rivals_usd6=(9_000 * USD, 14_000 * USD),
 )
-"""In month 2 the junior lender gets too little, so all income of month 3 repays the loans; then no
-rent comes at all. The senior loan is in default on payday 6, and the GPUs are sold on the next."""
+"""The holders refuse a sale. In month 2 the junior lender gets too little, so all that is left in
+month 3 repays it; then no rent comes at all. The senior loan defaults, and the floor falls."""
 
 
 def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
@@ -40,7 +42,9 @@ def test_live__rents_fall_and_end__lenders_are_repaid_from_the_sale(tmp_path):
 
     print_summary(outcome, (), {}, console)
     shown = console.export_text()
-    assert "Outbid and refunded: $576,000, $864,000." in shown
+    assert len(outcome.floors) == 4
+    assert "Outbid and refunded: $896,000." in shown
+    assert "the holders refused to sell" in shown
     assert "Contracts and exact model agree" in shown
     assert json.dumps(as_json(outcome, ()))
     draw_outcome(outcome, tmp_path / "chart.png")

@@ -13,6 +13,7 @@ from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.features.offerings.reader.offerings import SPARE_SYMBOL
 from rackstream.types import Address
 from tests.support.containers import container
+from tests.support.financing_contracts import with_any_payment
 from tests.support.oracle import ReporterGroup
 from tests.support.raising import DAY, Raise, charter, found_cluster, terms
 from tests.support.scenario import USD, Scenario
@@ -116,7 +117,7 @@ def offer_and_borrow(
         system.stablecoin,
     )
     code = container("Facility", system.releases["Facility"])
-    arguments = vehicle, cluster_id, PRINCIPAL, RATE_BPS, lending_system
+    arguments = with_any_payment(code, (vehicle, cluster_id, PRINCIPAL, RATE_BPS, lending_system))
     facility = scenario.deployer.deploy(code, LOAN_NAME, "SENIOR", *arguments)
     spares = (
         [scenario.deployer.deploy(code, "Spare", SPARE_SYMBOL, *arguments)] if has_spare else []

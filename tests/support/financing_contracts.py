@@ -9,6 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.deployments import OFFERING
+from rackstream.features.clusters.offering_terms import ANY_PAYMENT_BPS
 from tests.support.containers import container
 from tests.support.record import Record
 from tests.support.system import System, instance
@@ -67,7 +68,13 @@ def deploy_facility(
     """
     arguments = _facility_arguments(system, vehicle, cluster_id, ceiling)
     code = container("Facility", system.releases["Facility"])
-    return deployer.deploy(code, name, f"LOAN{cluster_id}", *arguments)
+    return deployer.deploy(code, name, f"LOAN{cluster_id}", *with_any_payment(code, arguments))
+
+
+def with_any_payment(code: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    """A facility's arguments, with the limit on payments if its release has one."""
+    has_limit = "paymentLimitBps" in [given.name for given in code.constructor.abi.inputs]
+    return (*arguments[:-1], ANY_PAYMENT_BPS, arguments[-1]) if has_limit else arguments
 
 
 def _facility_arguments(

@@ -128,11 +128,11 @@ def terms(payee: AccountAPI, **changes: Any) -> dict[str, Any]:
     } | changes
 
 
-def with_old_vehicles(scenario: Scenario) -> Scenario:
-    """The scenario in which new clusters get the Vehicle and facilities of release 0.3.0."""
-    system, old = scenario.system, contract_releases.load("0.3.0")
+def with_old_vehicles(scenario: Scenario, release: str = "0.3.0") -> Scenario:
+    """The scenario in which new clusters get the Vehicle and facilities of an older release."""
+    system, old = scenario.system, contract_releases.load(release)
     releases = {name: one for name, one in system.releases.items() if name not in FINANCING}
-    releases |= {"Vehicle": old, "Facility": old}
+    releases |= dict.fromkeys(FINANCING & old.contracts.keys(), old)
     return replace(scenario, system=replace(system, releases=releases))
 
 

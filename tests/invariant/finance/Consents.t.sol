@@ -23,8 +23,6 @@ contract ConsentsTest is FinanceFixture {
 
     address private _target;
     bytes private _data;
-    uint256 private _debtUsd6 = 1;
-    bool private _isInDefault;
 
     function setUp() external {
         _deploy();
@@ -49,9 +47,10 @@ contract ConsentsTest is FinanceFixture {
         vehicle.act(target, data);
     }
 
-    function test_act__sponsor_and_trustee_agree__at_once_and_once() external {
+    function test_act__all_agree__at_once_and_once() external {
         _consent(TRUSTEE, address(vehicle), _change());
         _consent(SPONSOR, address(vehicle), _change());
+        _consent(address(governor), address(vehicle), _change());
         vehicle.act(address(vehicle), _change());
         require(vehicle.sponsor() == HEIR);
         _expectMissing(Office.Trustee, address(vehicle), _change());
@@ -68,177 +67,120 @@ contract ConsentsTest is FinanceFixture {
         _expectMissing(Office.Trustee, address(vehicle), _change());
     }
 
-    function test_act__debt_outstanding__the_lead_agent_has_a_say() external {
-        senior.set(LENDERS, 1, false);
+    function test_leadAgent__senior_loan_is_repaid__is_the_junior_loans_agent() external {
+        senior.set(LENDERS, 1, true);
         junior.set(AGENT, 1, false);
-        _consent(TRUSTEE, address(vehicle), _change());
-        _consent(SPONSOR, address(vehicle), _change());
-        require(vehicle.readyAt(address(vehicle), _change()) == START + 90 days);
-        _consent(LENDERS, address(vehicle), _change());
-        require(vehicle.readyAt(address(vehicle), _change()) == START);
-
-        // The senior loan is repaid: its agent leads no longer.
+        (address agent, bool isInDefault) = vehicle.leadAgent();
+        require(agent == LENDERS && isInDefault);
         senior.set(LENDERS, 0, false);
-        require(vehicle.readyAt(address(vehicle), _change()) == START + 90 days);
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_NotAnOffice.selector, LENDERS));
-        vm.prank(LENDERS);
-        vehicle.consent(address(vehicle), _change(), true);
+        (agent, isInDefault) = vehicle.leadAgent();
+        require(agent == AGENT && !isInDefault);
     }
 
-    /// @dev ICovenants' tables, cell by cell. The trustee decides on day 0, lead agent, holders and sponsor on days 1, 2
-    ///      and 3. Letters are their decisions in that order: yes, no or silent.
-    function test_readyAt__ordinary_call__follows_the_table() external {
+    /// @dev The rules of ICovenants. The trustee decides on day 0; lenders, holders and sponsor on days 1, 2 and 3.
+    ///      Letters are their decisions in that order: yes, no or silent. The loan is in default, which changes nothing.
+    function test_readyAt__ordinary_call__needs_only_trustee_and_sponsor() external {
+        uint64 role = Powers.over(Powers.TRANSFER_AGENT, cluster);
+        _use(address(authority), abi.encodeCall(authority.revokeRole, (role, AGENT)), CallKind.Other);
+        LoanTerms memory terms;
+        (terms.payee, terms.agent) = (SUPPLIER, address(senior));
+        _use(address(junior), abi.encodeCall(IFacility.open, (terms, new uint16[](1))), CallKind.Other);
+        _expectNotAllowed(STRANGER, _data);
         _use(address(identities), abi.encodeCall(identities.withdrawRules, (address(share))), CallKind.Other);
-        _ready("yy-y", 3);
-        _ready("yyyy", 3);
-        _ready("y--y", 90);
-        _ready("yy--", 90);
-        _ready("y---", 90);
+        _ready("ynny", 0);
+        _ready("yyy-", 90);
         _blocked("-yyy", Office.Trustee);
         _blocked("nyyy", Office.Trustee);
-        _blocked("yn-y", Office.LeadAgent);
-        _blocked("yy-n", Office.Sponsor);
-        _blocked("yyny", Office.Holders);
-        _isInDefault = true;
-        _ready("yy-y", 3);
-        _ready("yy--", 15);
-        _ready("yy-n", 15);
-        _ready("yyny", 15);
-        _ready("y---", 90);
-        _blocked("y--n", Office.Sponsor);
-        _blocked("y-ny", Office.Holders);
+        _blocked("yyyn", Office.Sponsor);
     }
 
-    function test_readyAt__new_payee__follows_the_table() external {
-        _use(address(offering), abi.encodeCall(offering.changePayee, (cluster, HEIR)), CallKind.ChangePayee);
-        _ready("yy-y", 17);
+    function _needsYes(address target, bytes memory data, CallKind kind, uint256 day) private {
+        _use(target, data, kind);
+        _ready("yyyy", day);
+        _ready("yyy-", 90);
+        if (kind != CallKind.ChangeDeal) _ready("ynyy", day);
+        _blocked("yy-y", Office.Holders);
         _blocked("yyny", Office.Holders);
+        _blocked("yyyn", Office.Sponsor);
         _blocked("-yyy", Office.Trustee);
-        _isInDefault = true;
-        _ready("yy-y", 15);
     }
 
-    function test_readyAt__worse_deal__never_without_the_holders() external {
+    function test_readyAt__sale_refinancing_and_appointments__need_the_holders_yes() external {
+        _needsYes(
+            address(vehicle),
+            abi.encodeCall(vehicle.windUp, (HEIR, 1e6, ProceedsKind.Sale, 0)),
+            CallKind.WindUp,
+            0
+        );
+        _needsYes(
+            address(related),
+            abi.encodeCall(related.declare, (cluster, HEIR, 0, 0)),
+            CallKind.DeclareRelated,
+            0
+        );
+        _needsYes(
+            address(offering), abi.encodeCall(offering.changePayee, (cluster, HEIR)), CallKind.ChangePayee, 16
+        );
+        LoanTerms memory terms;
+        terms.payee = address(senior);
+        _needsYes(
+            address(junior), abi.encodeCall(IFacility.open, (terms, new uint16[](1))), CallKind.Refinance, 0
+        );
+        uint64 role = Powers.over(Powers.TRANSFER_AGENT, cluster);
+        _needsYes(
+            address(authority),
+            abi.encodeCall(authority.grantRole, (role, HEIR, 0)),
+            CallKind.AppointTransferAgent,
+            0
+        );
+    }
+
+    function test_readyAt__worse_deal__needs_the_lenders_too() external {
         _use(
             address(registry),
             abi.encodeCall(registry.scheduleSpec, (cluster, 0, _spec())),
             CallKind.ChangeDeal
         );
-        _use(address(offering), abi.encodeCall(offering.postpone, (cluster, 0)), CallKind.ChangeDeal);
-        _ready("yyyy", 3);
-        _ready("yyy-", 90);
-        _blocked("yy-y", Office.Holders);
-        _blocked("yyny", Office.Holders);
+        _needsYes(address(offering), abi.encodeCall(offering.postpone, (cluster, 0)), CallKind.ChangeDeal, 0);
         _blocked("y-yy", Office.LeadAgent);
-        _blocked("--y-", Office.Trustee);
-        _isInDefault = true;
-        _ready("yyyn", 15);
-        _blocked("yy-y", Office.Holders);
-    }
-
-    function test_readyAt__sale__default_overrules_nobody() external {
-        bytes memory data = abi.encodeCall(vehicle.windUp, (HEIR, 1e6, ProceedsKind.Sale, 0));
-        _use(address(vehicle), data, CallKind.WindUp);
-        _isInDefault = true;
-        _ready("yyyy", 3);
-        _ready("yy-y", 90);
-        _ready("yyy-", 90);
-        _ready("y-yy", 90);
-        _blocked("yyyn", Office.Sponsor);
-        _blocked("yyny", Office.Holders);
         _blocked("ynyy", Office.LeadAgent);
-        _blocked("-yyy", Office.Trustee);
     }
 
-    function test_readyAt__declaring_an_opponent_related__needs_the_holders_or_their_silence() external {
-        _use(
-            address(related), abi.encodeCall(related.declare, (cluster, HEIR, 0, 0)), CallKind.DeclareRelated
-        );
-        _ready("yyyy", 3);
-        _ready("yy-y", 90);
-        _isInDefault = true;
-        _ready("yyyn", 15);
-        _blocked("yyny", Office.Holders);
-    }
-
-    function test_readyAt__refinancing__the_lead_agent_has_no_say() external {
-        LoanTerms memory terms;
-        (terms.payee, terms.agent) = (SUPPLIER, address(senior));
-        _use(address(junior), abi.encodeCall(IFacility.open, (terms, new uint16[](1))), CallKind.Other);
-        (terms.payee, terms.agent) = (address(senior), HEIR);
-        _use(address(junior), abi.encodeCall(IFacility.open, (terms, new uint16[](1))), CallKind.Refinance);
-        _ready("ynyy", 3);
-        _ready("y-yy", 3);
-        _ready("yn-y", 90);
-        _blocked("yyny", Office.Holders);
-        _expectNotAllowed(STRANGER, _data);
-    }
-
-    function test_readyAt__new_sponsor__nobody_blocks_the_holders() external {
-        _use(address(vehicle), _change(), CallKind.ReplaceSponsor);
+    function _holdersAlone(address target, bytes memory data, CallKind kind) private {
+        _use(target, data, kind);
         _ready("nnyn", 16);
         _ready("y-y-", 16);
-        _ready("yyyy", 3);
-        _ready("yy-y", 3);
-        _blocked("yyny", Office.Holders);
+        _ready("yyyy", 0);
+        _blocked("--n-", Office.Trustee);
+        if (kind == CallKind.DismissOperator) _ready("y-ny", 0);
+        else _blocked("yy-y", Office.Holders);
     }
 
-    function test_readyAt__dismissal__only_the_lead_agent_blocks_the_holders() external {
+    /// @dev If the trustee could block a new operator, the offices could dismiss the old one and cause a default.
+    function test_readyAt__sponsor_and_operator__nobody_blocks_the_holders() external {
         uint64 role = Powers.over(Powers.OPERATOR, cluster);
-        _use(
+        _holdersAlone(address(vehicle), _change(), CallKind.ReplaceSponsor);
+        _holdersAlone(
+            address(authority), abi.encodeCall(authority.grantRole, (role, HEIR, 0)), CallKind.AppointOperator
+        );
+        _holdersAlone(
             address(authority),
             abi.encodeCall(authority.revokeRole, (role, OPERATOR)),
             CallKind.DismissOperator
         );
-        _ready("n-yn", 16);
-        _ready("-yy-", 16);
-        _blocked("-ny-", Office.LeadAgent);
-        _debtUsd6 = 0;
-        _ready("n-yn", 16);
     }
 
-    function test_readyAt__new_operator__trustee_or_lead_agent_blocks_the_holders() external {
-        uint64 role = Powers.over(Powers.OPERATOR, cluster);
-        _use(
-            address(authority), abi.encodeCall(authority.grantRole, (role, HEIR, 0)), CallKind.AppointOperator
-        );
-        _ready("--yn", 16);
-        _ready("y-yn", 16);
-        _blocked("n-y-", Office.Trustee);
-        _blocked("yny-", Office.LeadAgent);
+    function _ordinary() private view returns (bytes memory) {
+        return abi.encodeCall(authority.revokeRole, (Powers.over(Powers.TRANSFER_AGENT, cluster), AGENT));
     }
 
-    /// @dev A notice would not do: the offices could name more accounts than the holders can object to.
-    function test_attack__offices_appoint_the_dismissed_operator_again__needs_the_holders() external {
-        uint64 role = Powers.over(Powers.OPERATOR, cluster);
-        _use(
-            address(authority), abi.encodeCall(authority.grantRole, (role, HEIR, 0)), CallKind.AppointOperator
-        );
-        _ready("yy-y", 90);
-        _ready("yyyy", 3);
-        _blocked("yyny", Office.Holders);
-        _isInDefault = true;
-        _ready("yy--", 15);
-        _ready("yynn", 15);
-    }
-
-    function test_attack__trustee_keeps_a_way_back_for_the_old_sponsor__the_new_one_can_object() external {
-        bytes memory back = abi.encodeCall(IVehicle.changeSponsor, (SPONSOR));
-        _consent(TRUSTEE, address(vehicle), back);
+    function test_readyAt__new_sponsor__has_its_own_ninety_days() external {
+        _consent(TRUSTEE, address(authority), _ordinary());
         _consent(address(governor), address(vehicle), _change());
         _warp(START + 90 days);
         vehicle.act(address(vehicle), _change());
         require(vehicle.sponsorSince() == time);
-        require(vehicle.readyAt(address(vehicle), back) == time + 90 days, "passed without a say");
-        _consent(HEIR, address(vehicle), back);
-        vehicle.act(address(vehicle), back);
-    }
-
-    /// @dev With its own transfer agent, a majority could freeze the minority.
-    function test_readyAt__transfer_agent__is_beyond_the_holders() external {
-        uint64 role = Powers.over(Powers.TRANSFER_AGENT, cluster);
-        _use(address(authority), abi.encodeCall(authority.grantRole, (role, HEIR, 0)), CallKind.Other);
-        _blocked("--y-", Office.Trustee);
+        require(vehicle.readyAt(address(authority), _ordinary()) == time + 90 days, "passed without a say");
     }
 
     function _use(address target, bytes memory data, CallKind kind) private {
@@ -260,7 +202,7 @@ contract ConsentsTest is FinanceFixture {
     }
 
     function _give(bytes4 decisions) private returns (uint256 snapshot) {
-        senior.set(LENDERS, _debtUsd6, _isInDefault);
+        senior.set(LENDERS, 1, true);
         snapshot = vm.snapshotState();
         address[4] memory offices = [TRUSTEE, LENDERS, address(governor), SPONSOR];
         for (uint256 i = 0; i < 4; ++i) {
@@ -287,46 +229,10 @@ contract ConsentsTest is FinanceFixture {
         _expectMissing(Office.Trustee, address(vehicle), _change());
     }
 
-    function test_act__new_payee__fourteen_days_after_the_last_consent() external {
-        bytes memory data = abi.encodeCall(offering.changePayee, (cluster, HEIR));
-        _consent(SPONSOR, address(offering), data);
-        _warp(START + 3 days);
-        _consent(TRUSTEE, address(offering), data);
-        _expectNotice(START + 17 days, address(offering), data);
-        require(offering.termsOf(cluster).payee == HEIR);
-    }
-
-    /// @dev Attack 8 of the design.
+    /// @dev Attack 8 of this folder's README.
     function test_act__silent_sponsor__the_others_go_on_after_ninety_days() external {
-        _consent(TRUSTEE, address(vehicle), _change());
-        uint256 snapshot = vm.snapshotState();
-        _expectNotice(START + 90 days, address(vehicle), _change());
-        vm.revertToState(snapshot);
-        _warp(START + 89 days);
-        vm.prank(SPONSOR);
-        vehicle.consent(address(vehicle), _change(), false);
-        _warp(START + 90 days);
-        _expectMissing(Office.Sponsor, address(vehicle), _change());
-    }
-
-    function test_act__sponsor_agrees_late__nobody_waits_longer() external {
-        bytes memory data = abi.encodeCall(offering.changePayee, (cluster, HEIR));
-        _consent(TRUSTEE, address(offering), data);
-        _warp(START + 89 days);
-        _consent(SPONSOR, address(offering), data);
-        require(vehicle.readyAt(address(offering), data) == START + 90 days);
-    }
-
-    function test_act__default__trustee_and_lenders_decide_whatever_the_sponsor_says() external {
-        _sell();
-        _install(GPUS);
-        senior.set(LENDERS, 1, true);
-        uint256 from = time;
-        _consent(TRUSTEE, address(vehicle), _change());
-        _consent(LENDERS, address(vehicle), _change());
-        vm.prank(SPONSOR);
-        vehicle.consent(address(vehicle), _change(), false);
-        _expectNotice(from + 14 days, address(vehicle), _change());
+        _consent(TRUSTEE, address(authority), _ordinary());
+        _expectNotice(START + 90 days, address(authority), _ordinary());
     }
 
     function test_consent__after_120_days_or_without_the_office__counts_no_longer() external {
@@ -416,6 +322,7 @@ contract ConsentsTest is FinanceFixture {
         bytes memory data = abi.encodeCall(IAccessManager.grantRole, (role, HEIR, uint32(0)));
         _consent(SPONSOR, address(authority), data);
         _consent(TRUSTEE, address(authority), data);
+        _consent(address(governor), address(authority), data);
         vm.expectPartialRevert(IAccessManager.AccessManagerUnauthorizedAccount.selector);
         vehicle.act(address(authority), data);
     }

@@ -8,14 +8,13 @@ import {IOffering} from "../../../contracts/finance/IOffering.sol";
 import {Delivery, IVehicle} from "../../../contracts/finance/IVehicle.sol";
 import {Payees} from "../../../contracts/finance/Payees.sol";
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
-import {IERC7943Fungible} from "../../../contracts/share/interfaces/IERC7943Fungible.sol";
 import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
 import {OwnersFixture} from "./OwnersFixture.sol";
 
-/// @notice The faults of releases 0.2.0 and 0.3.0 are gone. This folder's README lists them. F5 is in `Refinancing`, F10
-///         in `AvailableTime`.
+/// @notice The faults of releases 0.2.0 and 0.3.0 are gone. This folder's README lists them. F5 is in `Refinancing`, F7b
+///         in `Promises`, and F10 in `AvailableTime`.
 contract FaultsTest is OwnersFixture {
     function setUp() external {
         _build(false);
@@ -24,9 +23,8 @@ contract FaultsTest is OwnersFixture {
     function _agreeOnPayee(address payee) private returns (bytes memory data) {
         data = abi.encodeCall(IOffering.changePayee, (cluster, payee));
         _consent(SPONSOR, address(offering), data);
-        require(!vehicle.isPayeeChanging(), "one office holds the money back");
         _consent(TRUSTEE, address(offering), data);
-        require(vehicle.isPayeeChanging());
+        _consent(address(governor), address(offering), data);
     }
 
     function _expectNothingToRecord() private {
@@ -69,57 +67,13 @@ contract FaultsTest is OwnersFixture {
         }
     }
 
-    function test_F1b__test_passes_during_a_change_of_payee__the_money_waits_for_the_new_one() external {
-        _open(senior, PRINCIPAL, SUPPLIER, LENDER);
-        _install(GPUS);
-        bytes memory data = _agreeOnPayee(NEW_SUPPLIER);
-        require(_test(GPUS) && offering.releasableUsd6(cluster) == 0);
-        _expectLendable(senior, 0, LendingLimit.PayeeChanging);
-        _expectNothingToRecord();
-        _expectDelivery(GPUS, 0, false);
-        _warp(time + 14 days);
-        vehicle.act(address(offering), data);
-        vm.expectEmit(address(vehicle));
-        emit IVehicle.DeliveryCompleted(cluster, GPUS);
-        vehicle.recordDelivery();
-        require(offering.release(cluster) == 640_000e6 && usd.balanceOf(NEW_SUPPLIER) == 640_000e6);
-        _expectDelivery(GPUS, GPUS, true);
-        _expectNothingToRecord();
-    }
-
-    function test_F1b__either_office_thinks_again__the_wait_ends() external {
-        bytes memory data = _agreeOnPayee(NEW_SUPPLIER);
-        // Neither a call of another kind nor one office's other payee takes its place.
-        _decide(address(related), abi.encodeCall(related.declare, (cluster, HEIR, 0, 0)));
-        _consent(SPONSOR, address(offering), abi.encodeCall(IOffering.changePayee, (cluster, HEIR)));
-        require(vehicle.isPayeeChanging());
-        _object(SPONSOR, address(offering), data);
-        require(!vehicle.isPayeeChanging(), "the trustee alone holds the money back");
-        _consent(SPONSOR, address(offering), data);
-        _object(TRUSTEE, address(offering), data);
-        require(!vehicle.isPayeeChanging());
-    }
-
-    function test_attack__change_of_payee_that_never_comes__the_supplier_is_paid_in_the_last_days() external {
-        _install(GPUS);
-        _warp(time + 1 days);
-        _agreeOnPayee(address(0));
-        require(_test(GPUS));
-        _warp(SETTLES - 2 days - 1);
-        _expectNothingToRecord();
-        _warp(SETTLES - 2 days);
-        require(vehicle.isPayeeChanging());
-        vehicle.recordDelivery();
-        _warp(SETTLES);
-        require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
-    }
-
     function test_F2__junior_in_default__nobody_lends_and_the_junior_sells() external {
         _deliver();
         _open(senior, 100_000e6, SUPPLIER, FRIEND);
         _borrow(junior, 1_180_000e6, LENDER);
         _warp(time + 70 days);
         _expectLendable(senior, 0, LendingLimit.InDefault);
+        _removeFloor();
         _enforce(junior, LENDER, 1_100_000e6);
         _warp(time + 30 days);
         auction.close();
@@ -167,11 +121,12 @@ contract FaultsTest is OwnersFixture {
         require(offering.refundableUsd6(cluster, ALICE) == 0);
     }
 
-    function test_F4__test_planned_to_end_after_the_original_deadline__is_not_paid() external {
-        _warp(DELIVER_BY - 6 hours);
-        _deliver();
-        _expectDelivery(0, 0, false);
+    function test_accept__test_passes_after_the_moved_deadline__is_not_paid() external {
+        _install(GPUS);
+        _report(TEST_EPOCHS, GPUS);
         _warp(SETTLES);
+        require(vehicle.accept());
+        _expectDelivery(0, 0, true);
         require(offering.refund(cluster, ALICE) == 320_000e6);
     }
 
@@ -190,28 +145,16 @@ contract FaultsTest is OwnersFixture {
         _expectDelivery(GPUS - 1, GPUS - 1, true);
     }
 
-    function test_recordDelivery__part_delivered_during_a_change_of_payee__records_it_afterwards() external {
-        _install(32);
-        bytes memory data = _agreeOnPayee(NEW_SUPPLIER);
-        _test(32);
-        _object(SPONSOR, address(offering), data);
-        vehicle.recordDelivery();
-        _expectDelivery(32, 32, false);
-    }
-
     function test_recordDelivery__never_live__keeps_the_shares_locked() external {
         _warp(SETTLES);
         _expectNothingToRecord();
     }
 
-    function test_recordDelivery__vehicle_replaced__records_but_does_not_unlock() external {
+    function test_accept__vehicle_replaced__records_but_does_not_unlock() external {
         _install(GPUS);
-        bytes memory data = _agreeOnPayee(NEW_SUPPLIER);
-        _test(GPUS);
-        _object(SPONSOR, address(offering), data);
         registry.replaceIssuer(cluster, address(vehicle), STRANGER);
-        vehicle.recordDelivery();
-        _expectDelivery(GPUS, GPUS, false);
+        _test(GPUS);
+        require(vehicle.delivery().recordedGpus == GPUS && !vehicle.delivery().isComplete);
         _warp(SETTLES);
         _expectNothingToRecord();
     }
@@ -228,45 +171,6 @@ contract FaultsTest is OwnersFixture {
         _recover(cluster, FRIEND);
         offering.refund(cluster, FRIEND);
         require(usd.balanceOf(HEIR) == 100_000e6);
-    }
-
-    function _lendAndLoseTheAgent() private {
-        _deliver();
-        _open(senior, PRINCIPAL, SUPPLIER, LENDER);
-        _lend(senior, LENDER, 200_000e6);
-        _lend(senior, FRIEND, 800_000e6);
-        _recover(cluster, LENDER);
-    }
-
-    function test_F7b__agent_recovered__the_heir_is_the_agent() external {
-        _lendAndLoseTheAgent();
-        vm.expectRevert(abi.encodeWithSelector(IERC7943Fungible.ERC7943CannotSend.selector, LENDER));
-        vm.prank(LENDER);
-        senior.setAgent(STRANGER);
-        require(!senior.mayEnforce(LENDER, 0));
-        senior.recover(LENDER);
-        require(senior.agent() == HEIR);
-    }
-
-    function test_F7b__agent_blocked__the_majority_replaces_it_at_once() external {
-        _lendAndLoseTheAgent();
-        vm.prank(FRIEND);
-        senior.setAgent(RIVAL);
-        senior.recover(LENDER);
-        require(senior.agent() == RIVAL, "a lender that is not the agent takes its place");
-    }
-
-    function test_F7b__default_while_lending_is_open__the_majority_replaces_the_agent() external {
-        _deliver();
-        _open(senior, PRINCIPAL, SUPPLIER, FRIEND);
-        _lend(senior, LENDER, 200_000e6);
-        _warp(time + 60 days);
-        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_NotTheAgent.selector, LENDER, FRIEND));
-        vm.prank(LENDER);
-        senior.setAgent(LENDER);
-        _warp(time + 1);
-        vm.prank(LENDER);
-        senior.setAgent(LENDER);
     }
 
     function test_F8__country_that_the_share_excludes__gets_no_vault_shares() external {

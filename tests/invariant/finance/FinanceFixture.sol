@@ -169,13 +169,12 @@ abstract contract FinanceFixture {
         return Vehicle(_new("Vehicle", abi.encode(system, sponsor)));
     }
 
-    /// @dev For up to $1,280,000 at up to 12 %.
+    /// @dev For up to $1,280,000 at up to 12 %, with the payments of 36 equal parts at most.
     function _newFacility() internal returns (Facility) {
         LendingSystem memory system = LendingSystem(authority, registry, identities, oracle, waterfall, usd);
-        return
-            Facility(
-                _new("Facility", abi.encode("Loan", "LOAN", vehicle, cluster, 1_280_000e6, 1200, system))
-            );
+        return Facility(
+            _new("Facility", abi.encode("Loan", "LOAN", vehicle, cluster, 1_280_000e6, 1200, 376, system))
+        );
     }
 
     function _spec() internal pure returns (ClusterSpec memory spec) {
@@ -317,6 +316,11 @@ abstract contract FinanceFixture {
         _consent(TRUSTEE, target, data);
         _consent(address(governor), target, data);
         vehicle.act(target, data);
+    }
+
+    /// @dev For tests of other rules: as if many auctions had failed.
+    function _removeFloor() internal {
+        vm.mockCall(address(covenants), abi.encodeCall(covenants.firstFloorUsd6, ()), abi.encode(0));
     }
 
     /// @dev After another expected event, this also checks that the money moves last.

@@ -46,13 +46,10 @@ contract LendingTest is LoanFixture {
         );
     }
 
-    function test_open__without_payee_or_agent__is_refused() external {
+    function test_open__without_payee__is_refused() external {
         LoanTerms memory terms = _terms(PRINCIPAL, 1200);
         terms.payee = address(0);
         _refuse(terms, _linear(1), abi.encodeWithSelector(ILendingVault.Facility_ZeroAddress.selector));
-        terms = _terms(PRINCIPAL, 1200);
-        terms.agent = address(0);
-        _refuse(terms, _linear(0), abi.encodeWithSelector(ILendingVault.Facility_ZeroAddress.selector));
     }
 
     function test_open__table_that_is_none__is_refused_with_the_point() external {

@@ -102,49 +102,6 @@ contract LoanAttacksTest is LoanFixture {
 
     // ------------------------------------------------------------------ agent
 
-    /// @dev A majority counts only once lending has ended.
-    function test_set_agent__first_lender_of_a_tenth__is_refused_until_lending_ends() external {
-        _lend(senior, EVE, PRINCIPAL / 10);
-        _refuseAgent(EVE);
-        _lend(senior, ALICE, PRINCIPAL - PRINCIPAL / 10);
-        _refuseAgent(EVE);
-        vm.prank(ALICE);
-        senior.setAgent(BOB);
-        require(senior.agent() == BOB, "a majority cannot replace the agent");
-        _refuseAgent(AGENT);
-        vm.prank(BOB);
-        senior.setAgent(AGENT);
-    }
-
-    function test_set_agent__half_of_the_vault_shares__is_not_enough() external {
-        _lend(senior, ALICE, PRINCIPAL / 2);
-        _lend(senior, BOB, PRINCIPAL / 2);
-        _refuseAgent(ALICE);
-        vm.prank(BOB);
-        senior.transfer(ALICE, 1);
-        vm.prank(ALICE);
-        senior.setAgent(ALICE);
-    }
-
-    function test_set_agent__zero_address__is_refused() external {
-        vm.prank(AGENT);
-        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_ZeroAddress.selector));
-        senior.setAgent(address(0));
-    }
-
-    function test_set_agent__thief_of_a_lost_wallet__is_refused() external {
-        _lend(senior, EVE, PRINCIPAL);
-        share.setFrozenTokens(EVE, FROZEN_WHOLE);
-        vm.prank(EVE);
-        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_Frozen.selector, EVE));
-        senior.setAgent(BOB);
-        share.recover(EVE, ALICE);
-        identities.block_(EVE);
-        vm.prank(EVE);
-        vm.expectRevert(abi.encodeWithSelector(IERC7943Fungible.ERC7943CannotSend.selector, EVE));
-        senior.setAgent(EVE);
-    }
-
     function _refuseAgent(address account) private {
         address agent = senior.agent();
         vm.prank(account);

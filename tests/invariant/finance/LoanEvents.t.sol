@@ -3,6 +3,7 @@ pragma solidity 0.8.37;
 
 import {IERC4626} from "@openzeppelin/contracts/interfaces/IERC4626.sol";
 import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
+import {LoanTerms} from "../../../contracts/finance/IFacility.sol";
 import {ILendingVault} from "../../../contracts/finance/ILendingVault.sol";
 import {vm} from "../Vm.sol";
 import {LoanFixture} from "./LoanFixture.sol";
@@ -13,17 +14,13 @@ contract LoanEventsTest is LoanFixture {
         _build();
     }
 
-    function test_open__then_a_new_agent__logs_terms_and_agents() external {
+    function test_open__any_terms__logs_them() external {
         vm.expectEmit(address(senior));
         emit ILendingVault.LoanOpened(_terms(PRINCIPAL, 1200), _linear(36));
-        vm.expectEmit(address(senior));
-        emit ILendingVault.AgentChanged(address(0), AGENT);
         _openLinear(senior, PRINCIPAL, 1200, 36);
-        require(keccak256(abi.encode(senior.loan().terms)) == keccak256(abi.encode(_terms(PRINCIPAL, 1200))));
-        vm.expectEmit(address(senior));
-        emit ILendingVault.AgentChanged(AGENT, BOB);
-        vm.prank(AGENT);
-        senior.setAgent(BOB);
+        LoanTerms memory terms = _terms(PRINCIPAL, 1200);
+        terms.agent = address(0);
+        require(keccak256(abi.encode(senior.loan().terms)) == keccak256(abi.encode(terms)));
     }
 
     /// @dev After ten days at 36.5 %, a vault share costs 1.01.

@@ -124,7 +124,7 @@ abstract contract LoanFixture {
             waterfall: waterfall,
             stablecoin: IERC20Metadata(address(usd))
         });
-        bytes memory arguments = abi.encode("Loan", "LOAN", vehicle, CLUSTER, 1e17, 10_000, system);
+        bytes memory arguments = abi.encode("Loan", "LOAN", vehicle, CLUSTER, 1e17, 10_000, 20_000, system);
         facility = Facility(vm.deployCode("Facility.sol:Facility", arguments));
         vehicle.addFacility(IDebt(address(facility)));
     }

@@ -106,6 +106,6 @@ contract LoanGuardsTest is LoanFixture {
     function deploy(address vehicle_, ClusterId clusterId, uint256 principalUsd6, uint256 rateBps) external {
         LendingSystem memory system =
             LendingSystem(authority, registry, senior.IDENTITIES(), senior.ORACLE(), waterfall, usd);
-        new Facility("Loan", "LOAN", vehicle_, clusterId, principalUsd6, rateBps, system);
+        new Facility("Loan", "LOAN", vehicle_, clusterId, principalUsd6, rateBps, 10_000, system);
     }
 }

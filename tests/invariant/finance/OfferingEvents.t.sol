@@ -164,6 +164,7 @@ contract OfferingEventsTest is FinanceFixture {
     function test_act__new_sponsor__logs_consent_and_call() external {
         bytes memory data = abi.encodeCall(IVehicle.changeSponsor, (BOB));
         bytes32 callId = keccak256(abi.encode(vehicle, data));
+        _consent(address(governor), address(vehicle), data);
         _consent(SPONSOR, address(vehicle), data);
         vm.expectEmit(address(vehicle));
         emit IVehicle.ConsentChanged(callId, Office.Trustee, TRUSTEE, true, address(vehicle), data);

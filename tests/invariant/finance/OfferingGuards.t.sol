@@ -265,6 +265,7 @@ contract OfferingGuardsTest is FinanceFixture {
         offering.refund(cluster, alice);
         require(abi.decode(hostile.answers()[0].result, (OfferingTotals)).refundedUsd6 == 320_000e6);
 
+        _removeFloor();
         vm.prank(alice);
         usd.approve(address(vehicle), 1);
         hostile.callBack(address(vehicle), abi.encodeCall(vehicle.act, (address(vehicle), "")));

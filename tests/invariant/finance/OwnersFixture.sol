@@ -49,16 +49,20 @@ abstract contract OwnersFixture is FinanceFixture {
         require(_test(GPUS));
     }
 
+    function _equalParts(uint256 periods) internal pure returns (uint16[] memory table) {
+        table = new uint16[](periods);
+        for (uint256 i = 0; i < periods; ++i) {
+            table[i] = uint16(10_000 * (periods - 1 - i) / periods);
+        }
+    }
+
     /// @dev At 12 %, repaid in 36 equal parts, with 60 days' grace.
     function _opening(uint64 principalUsd6, uint256 lendUntil, address payee, address agent)
         internal
         pure
         returns (bytes memory)
     {
-        uint16[] memory table = new uint16[](36);
-        for (uint256 i = 0; i < 36; ++i) {
-            table[i] = uint16(10_000 * (35 - i) / 36);
-        }
+        uint16[] memory table = _equalParts(36);
         return abi.encodeCall(
             IFacility.open, (LoanTerms(principalUsd6, 1200, uint40(lendUntil), 60 days, payee, agent), table)
         );
@@ -151,9 +155,13 @@ abstract contract OwnersFixture is FinanceFixture {
 
     /// @dev Replace `lost` by HEIR in the share of cluster `id`. It takes 14 days, and blocks `lost` everywhere.
     function _recover(ClusterId id, address lost) internal {
-        if (!identities.canReceive(HEIR)) _attest(HEIR, uint128(uint160(lost)), 276, START + 3650 days);
         vm.prank(AGENT);
         enforcement.freeze(id, lost, ALL, "case");
+        _recoverFrozen(id, lost);
+    }
+
+    function _recoverFrozen(ClusterId id, address lost) internal {
+        if (!identities.canReceive(HEIR)) _attest(HEIR, uint128(uint160(lost)), 276, START + 3650 days);
         vm.prank(AGENT);
         uint256 order = enforcement.proposeRecovery(id, lost, HEIR, "case");
         vm.prank(TRUSTEE);
@@ -162,6 +170,15 @@ abstract contract OwnersFixture is FinanceFixture {
         enforcement.executeOrder(order);
         vm.prank(TRUSTEE);
         enforcement.unfreeze(id, HEIR, 0);
+    }
+
+    /// @dev Replace `lost` by HEIR in a new cluster only.
+    function _recoverElsewhere(address lost) internal {
+        ClusterId other = registry.registerCluster(address(this), uint64(12_800 * SHARE), _spec());
+        registry.registerShare(other, _new("ClusterShare", abi.encode("Other", "OTHER", other, extension)));
+        authority.grantRole(Powers.over(Powers.TRUSTEE, other), TRUSTEE, 0);
+        authority.grantRole(Powers.over(Powers.TRANSFER_AGENT, other), AGENT, 0);
+        _recover(other, lost);
     }
 
     function _expectLendable(Facility facility, uint256 amountUsd6, LendingLimit reason) internal view {

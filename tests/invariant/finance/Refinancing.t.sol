@@ -13,6 +13,7 @@ contract RefinancingTest is OwnersFixture {
     function setUp() external {
         _build(false);
         _deliver();
+        _removeFloor();
     }
 
     function _refuse(Facility facility, Facility payee) private {
@@ -84,23 +85,6 @@ contract RefinancingTest is OwnersFixture {
         _warp(auction.lot().endsAt);
         vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_NotInDefault.selector, senior));
         auction.close();
-    }
-
-    /// @dev The old lender would get the deposit, and the cluster for its bid of nothing.
-    function test_lendable__less_than_12_hours_left_for_bids__stops_refinancing() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _warp(time + 1200 days);
-        _enforce(senior, LENDER, 0);
-        _open(junior, PRINCIPAL, address(senior), FRIEND);
-        uint256 endsAt = auction.lot().endsAt;
-        _warp(endsAt - 12 hours);
-        _expectLendable(junior, PRINCIPAL, LendingLimit.Principal);
-        _warp(time + 1);
-        _expectLendable(junior, 0, LendingLimit.AuctionRunning);
-        _warp(endsAt + 14 days);
-        _expectLendable(junior, 0, LendingLimit.AuctionRunning);
-        auction.expire();
-        _expectLendable(junior, PRINCIPAL, LendingLimit.Principal);
     }
 
     function test_enforce__less_than_ten_dollars_in_default__is_refused() external {

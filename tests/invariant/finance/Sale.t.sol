@@ -17,6 +17,7 @@ contract SaleTest is OwnersFixture {
     function setUp() external {
         _build(false);
         _deliver();
+        _removeFloor();
     }
 
     function _windUp(uint256 priceUsd6) private {
@@ -50,7 +51,6 @@ contract SaleTest is OwnersFixture {
             abi.encodeCall(IVehicle.windUp, (BUYER, 1_000_000e6, ProceedsKind.Insurance, "terms"));
         _consent(SPONSOR, address(vehicle), data);
         _consent(TRUSTEE, address(vehicle), data);
-        _consent(LENDER, address(vehicle), data);
         _vote(ALICE, address(vehicle), data, true);
         _fund(BUYER, address(vehicle), 1_000_000e6);
         uint40 endsAt = uint40(time + 30 days);
@@ -183,7 +183,7 @@ contract SaleTest is OwnersFixture {
     }
 
     function test_enforce__agent_does_nothing__over_a_quarter_can_after_ninety_days() external {
-        _open(senior, PRINCIPAL, SUPPLIER, STRANGER);
+        _open(senior, PRINCIPAL, SUPPLIER, RIVAL);
         _lend(senior, LENDER, PRINCIPAL / 4 + 1);
         _lend(senior, FRIEND, PRINCIPAL / 4);
         _lend(senior, RIVAL, PRINCIPAL / 2 - 1);
@@ -228,22 +228,16 @@ contract SaleTest is OwnersFixture {
         _decide(address(vehicle), abi.encodeCall(IVehicle.changeSponsor, (FRIEND)));
         require(vehicle.hardware().passedAt == time && vehicle.sponsorSince() == time);
         _windUp(0);
-        _bid(HEIR, 1e6);
+        _bid(HEIR, auction.minBidUsd6());
         require(auction.lot().endsAt == time + 30 days);
     }
 
     function test_default__income_that_waits__cures_it_before_anybody_acts() external {
         _borrow(senior, PRINCIPAL, LENDER);
         _warp(time + 100 days);
-        bytes memory data = abi.encodeCall(IVehicle.changeSponsor, (FRIEND));
-        _consent(TRUSTEE, address(vehicle), data);
-        _consent(LENDER, address(vehicle), data);
-        _warp(time + 14 days);
         _earn(1_000_000e6);
         require(senior.isInDefault(), "nobody has distributed yet");
         _refuseEnforce(senior, LENDER, _notInDefault(senior));
-        _expect(IVehicle.Vehicle_NoticeRunning.selector, time + 76 days);
-        vehicle.act(address(vehicle), data);
     }
 
     function test_attack__junior_sells_below_a_sound_senior__is_refused() external {
@@ -388,15 +382,5 @@ contract SaleTest is OwnersFixture {
         require(auction.refundableUsd6(LENDER) == 7e6 && auction.lot().bidUsd6 == 0);
         _enforce(senior, LENDER, 2e6);
         require(auction.count() == 2 && auction.refundableUsd6(LENDER) == 5e6 && auction.heldUsd6() == 7e6);
-    }
-
-    function test_close__inflow_paused__waits_for_the_end_of_the_pause() external {
-        _windUp(1_000_000e6);
-        _warp(time + 30 days);
-        waterfall.pauseInflow(7 days);
-        vm.expectPartialRevert(bytes4(keccak256("InflowPausable_Paused(uint256)")));
-        auction.close();
-        _warp(time + 7 days);
-        auction.close();
     }
 }

@@ -21,6 +21,7 @@ contract SequencesTest is OwnersFixture {
     function setUp() external {
         _build(true);
         _deliver();
+        _removeFloor();
     }
 
     function _sale(uint256 priceUsd6) private pure returns (bytes memory) {
@@ -29,8 +30,6 @@ contract SequencesTest is OwnersFixture {
 
     function _windUp(uint256 priceUsd6) private {
         _fund(BUYER, address(vehicle), priceUsd6);
-        (address agent,) = vehicle.leadAgent();
-        if (agent != address(0)) _consent(agent, address(vehicle), _sale(priceUsd6));
         _decide(address(vehicle), _sale(priceUsd6));
     }
 
@@ -148,6 +147,7 @@ contract SequencesTest is OwnersFixture {
         _order();
         _install(32);
         require(_test(32));
+        _removeFloor();
         _windUp(500_000e6);
         _close();
         require(offering.release(cluster) == 320_000e6);
@@ -157,26 +157,6 @@ contract SequencesTest is OwnersFixture {
         require(offering.totalsOf(cluster).escrowUsd6 == 0);
         vehicle.recordDelivery();
         require(vehicle.delivery().isComplete);
-    }
-
-    function test_recordDelivery__holders_stop_a_new_payee__the_supplier_is_paid_in_the_last_second()
-        external
-    {
-        _order();
-        bytes memory change = abi.encodeCall(IOffering.changePayee, (cluster, SPONSOR));
-        _consent(SPONSOR, address(offering), change);
-        _consent(TRUSTEE, address(offering), change);
-        _vote(ALICE, address(offering), change, false);
-        _install(GPUS);
-        require(_test(GPUS) && offering.releasableUsd6(cluster) == 0);
-        _warp(SETTLES - 1);
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ConsentMissing.selector, Office.Holders));
-        vehicle.act(address(offering), change);
-        vehicle.recordDelivery();
-        _warp(SETTLES);
-        uint256 before = usd.balanceOf(SUPPLIER);
-        offering.release(cluster);
-        require(usd.balanceOf(SUPPLIER) - before == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
     }
 
     function test_refund__any_delivery_and_returns_around_a_new_payee__empties_the_escrow(
@@ -190,14 +170,14 @@ contract SequencesTest is OwnersFixture {
         bytes memory change = abi.encodeCall(IOffering.changePayee, (cluster, NEW_SUPPLIER));
         _consent(SPONSOR, address(offering), change);
         _consent(TRUSTEE, address(offering), change);
-        _install(uint32(gpus));
-        require(_test(gpus));
+        _consent(address(governor), address(offering), change);
         _fund(STRANGER, address(offering), earlyUsd6 + lateUsd6);
         vm.prank(STRANGER);
         offering.giveBack(cluster, earlyUsd6);
         _warp(time + 14 days);
         vehicle.act(address(offering), change);
-        vehicle.recordDelivery();
+        _install(uint32(gpus));
+        require(_test(gpus));
         _warp(SETTLES);
         uint256 refundedUsd6 = offering.refund(cluster, ALICE);
         offering.release(cluster);
@@ -254,12 +234,17 @@ contract SequencesTest is OwnersFixture {
         require(vehicle.financing().debtUsd6 == debtUsd6, "the first changed it");
 
         _warp(time + 690 days);
+        // In default, a loan takes no part, and nobody lends behind it.
+        _repay(senior, 2_000_000e6);
+        _repay(junior, firstUsd6 / 4);
         _open(spare, 1_000_000e6, address(junior), RIVAL);
         debtUsd6 = vehicle.financing().debtUsd6;
-        secondUsd6 = _bound(secondUsd6, 100_000e6, firstUsd6);
+        secondUsd6 = _bound(secondUsd6, 100_000e6, firstUsd6 * 9 / 10);
         _lend(spare, RIVAL, secondUsd6);
         require(vehicle.financing().debtUsd6 == debtUsd6, "the second changed it");
-        require(usd.balanceOf(address(junior)) == secondUsd6 && usd.balanceOf(address(spare)) == 0);
+        require(
+            usd.balanceOf(address(junior)) == firstUsd6 / 4 + secondUsd6 && usd.balanceOf(address(spare)) == 0
+        );
         require(vehicle.financing().lentUsd6 == 1_000_000e6);
     }
 
@@ -296,44 +281,6 @@ contract SequencesTest is OwnersFixture {
         _expectNoVotes(FRIEND, id);
     }
 
-    function test_act__holders_defeat_a_sale__only_an_objection_outlasts_their_silence() external {
-        _consent(SPONSOR, address(vehicle), _sale(0));
-        _consent(TRUSTEE, address(vehicle), _sale(0));
-        uint256 silentUntil = time + 90 days;
-        _delegate(ALICE);
-        (address[] memory targets, uint256[] memory values, bytes[] memory calldatas) =
-            _calls(address(vehicle), abi.encodeCall(IVehicle.consent, (address(vehicle), _sale(0), true)));
-        vm.prank(SPONSOR);
-        uint256 id = governor.propose(targets, values, calldatas, "");
-        _warp(time + 4 days);
-        vm.prank(ALICE);
-        governor.castVote(id, 0);
-        _warp(time + 7 days);
-        require(governor.state(id) == IGovernor.ProposalState.Defeated);
-        require(vehicle.readyAt(address(vehicle), _sale(0)) == silentUntil);
-
-        _vote(ALICE, address(vehicle), _sale(0), false);
-        _warp(silentUntil);
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ConsentMissing.selector, Office.Holders));
-        vehicle.act(address(vehicle), _sale(0));
-    }
-
-    function test_attack__offices_change_the_sponsor_during_the_notice__the_holders_choice_follows()
-        external
-    {
-        bytes memory chosen = abi.encodeCall(IVehicle.changeSponsor, (HEIR));
-        bytes memory other = abi.encodeCall(IVehicle.changeSponsor, (FRIEND));
-        _vote(ALICE, address(vehicle), chosen, true);
-        _warp(time + 14 days - 1);
-        _consent(SPONSOR, address(vehicle), other);
-        _consent(TRUSTEE, address(vehicle), other);
-        vehicle.act(address(vehicle), other);
-        _object(FRIEND, address(vehicle), chosen);
-        _warp(time + 1);
-        vehicle.act(address(vehicle), chosen);
-        require(vehicle.sponsor() == HEIR);
-    }
-
     function test_attack__sponsor_is_the_governor_before_constituting__its_consent_does_not_count() external {
         _warp(START);
         _register();
@@ -353,25 +300,8 @@ contract SequencesTest is OwnersFixture {
         bytes memory data = abi.encodeWithSelector(authority.grantRole.selector, role, FRIEND, 0);
         _consent(SPONSOR, address(authority), data);
         _consent(TRUSTEE, address(authority), data);
+        _consent(address(governor), address(authority), data);
         vm.expectRevert(abi.encodeWithSelector(Errors.FailedCall.selector));
         vehicle.act(address(authority), data);
-    }
-
-    /// @dev Otherwise the offices could sell, or exclude a holder, before anybody could vote.
-    function test_readyAt__long_offering__silence_is_passed_30_days_after_the_allotment() external {
-        _warp(START);
-        _register();
-        OfferingTerms memory terms = _terms();
-        (terms.closesAt, terms.deliverBy) = (uint40(START + 80 days), uint40(START + 200 days));
-        _constitute(new address[](0), _charter(), terms);
-        bytes memory appointment =
-            abi.encodeCall(authority.grantRole, (Powers.over(Powers.OPERATOR, cluster), FRIEND, 0));
-        for (uint256 i = 0; i < 2; ++i) {
-            _consent(i == 0 ? SPONSOR : TRUSTEE, address(vehicle), _sale(0));
-            _consent(i == 0 ? SPONSOR : TRUSTEE, address(authority), appointment);
-        }
-        uint256 expected = terms.closesAt + offering.ALLOTMENT_SECONDS() + 30 days;
-        require(vehicle.readyAt(address(vehicle), _sale(0)) == expected);
-        require(vehicle.readyAt(address(authority), appointment) == expected);
     }
 }

@@ -5,8 +5,6 @@ import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {HoldingLimits} from "../../../contracts/compliance/interfaces/IHoldingRules.sol";
 import {Facility} from "../../../contracts/finance/Facility.sol";
 import {IAuction} from "../../../contracts/finance/IAuction.sol";
-import {LendingLimit} from "../../../contracts/finance/ILendingVault.sol";
-import {OfferingState, OfferingTerms} from "../../../contracts/finance/IOffering.sol";
 import {IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
 import {ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
 import {vm} from "../Vm.sol";
@@ -17,6 +15,7 @@ contract TimeToActTest is OwnersFixture {
     function setUp() external {
         _build(true);
         _deliver();
+        _removeFloor();
     }
 
     function _sale() private pure returns (bytes memory) {
@@ -28,57 +27,11 @@ contract TimeToActTest is OwnersFixture {
         auction.close();
     }
 
-    function test_act__allotment_takes_all_seven_days__a_new_sponsor_comes_before_the_silence_ends()
-        external
-    {
-        _warp(START);
-        _register();
-        OfferingTerms memory terms = _terms();
-        (terms.closesAt, terms.deliverBy) = (uint40(START + 80 days), uint40(START + 200 days));
-        _constitute(new address[](0), _charter(), terms);
-        bytes memory declaration = abi.encodeCall(related.declare, (cluster, ALICE, 0, "why"));
-        _consent(SPONSOR, address(related), declaration);
-        _consent(TRUSTEE, address(related), declaration);
-        _subscribe(ALICE, 6400);
-        _subscribe(BOB, 6400);
-        _warp(terms.closesAt);
-        _allot(ALICE);
-        _warp(terms.closesAt + 7 days - 1);
-        require(offering.stateOf(cluster) == OfferingState.Allotting);
-        _warp(time + 1);
-
-        uint256 silenceEndsAt = vehicle.readyAt(address(related), declaration);
-        bytes memory replacement = abi.encodeCall(IVehicle.changeSponsor, (HEIR));
-        _vote(ALICE, address(vehicle), replacement, true);
-        _warp(time + 14 days);
-        vehicle.act(address(vehicle), replacement);
-        require(time < silenceEndsAt);
-        _object(HEIR, address(related), declaration);
-        _warp(silenceEndsAt);
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ConsentMissing.selector, Office.Sponsor));
-        vehicle.act(address(related), declaration);
-    }
-
     function test_castVote__frozen_before_delegating__votes() external {
         vm.prank(AGENT);
         enforcement.freeze(cluster, ALICE, ALL, "case");
         _vote(ALICE, address(vehicle), _sale(), true);
         require(vehicle.consentOf(address(vehicle), _sale(), Office.Holders).agreed);
-    }
-
-    function test_bid__part_refinanced_in_the_last_second_allowed__its_lender_bids_and_is_repaid() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _warp(time + 1200 days);
-        _enforce(senior, LENDER, 0);
-        _open(junior, PRINCIPAL, address(senior), FRIEND);
-        _warp(auction.lot().endsAt - 12 hours);
-        _lend(junior, FRIEND, 365_000e6);
-        _warp(time + 12 hours - 1);
-        require(senior.isInDefault());
-        _bid(FRIEND, 2_000_000e6);
-        _close();
-        require(senior.debtUsd6() == 0 && junior.debtUsd6() == 0);
-        require(junior.claim(FRIEND) > 365_000e6);
     }
 
     function test_close__refinanced_during_a_sale_by_consent__pays_each_lender_once(uint256 partUsd6)
@@ -88,7 +41,6 @@ contract TimeToActTest is OwnersFixture {
         _open(junior, 1_000_000e6, address(senior), FRIEND);
         bytes memory sale = abi.encodeCall(IVehicle.windUp, (BUYER, 1_500_000e6, ProceedsKind.Sale, "terms"));
         _fund(BUYER, address(vehicle), 1_500_000e6);
-        _consent(LENDER, address(vehicle), sale);
         _decide(address(vehicle), sale);
         _warp(time + 20 days);
         partUsd6 = _bound(partUsd6, 100_000e6, 1_000_000e6);
@@ -173,10 +125,9 @@ contract TimeToActTest is OwnersFixture {
         _open(junior, PRINCIPAL, address(senior), FRIEND);
         for (uint256 i = 0; i < 3; ++i) {
             _warp(auction.lot().endsAt - 1);
-            _expectLendable(junior, 0, LendingLimit.AuctionRunning);
             _bid(LENDER, auction.minBidUsd6());
         }
-        _warp(time + 12 hours);
+        _warp(auction.lot().endsAt);
         _lend(junior, FRIEND, senior.debtUsd6());
         auction.expire();
         require(senior.debtUsd6() == 0 && auction.withdraw(LENDER) == 3e6);

@@ -155,6 +155,7 @@ contract VehicleTest is FinanceFixture {
         uint32 from = uint32(time / 1 hours + 200);
         bytes memory data = abi.encodeCall(registry.scheduleSpec, (cluster, from, spec));
         _decide(address(registry), data);
+        _report(40, GPUS);
         _warp(uint256(from) * 1 hours);
 
         spec.gpuSetRoot = bytes32(uint256(9));

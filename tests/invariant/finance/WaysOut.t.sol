@@ -210,6 +210,7 @@ contract WaysOutTest is FinanceFixture {
         bytes memory data = abi.encodeCall(IOffering.changePayee, (cluster, payee));
         _consent(SPONSOR, address(offering), data);
         _consent(TRUSTEE, address(offering), data);
+        _consent(address(governor), address(offering), data);
         _warp(time + 14 days);
         vehicle.act(address(offering), data);
     }

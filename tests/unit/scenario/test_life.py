@@ -30,7 +30,7 @@ from rackstream.dev.scenario.summary import notes
 from tests.architecture.tree import ROOT
 
 EXAMPLE = (ROOT / "docs" / "scenario.md").read_text().partition("```toml\n")[2].partition("```")[0]
-SOLD = replace(PRESETS["rent-by-year"], resale_usd6=16_000 * USD)
+SOLD = replace(PRESETS["rent-by-year"], resale_usd6=30_000 * USD)
 OWNER = Investor(HOLDERS[0], 12_800)
 
 Live = Callable[[LifePlan], LifeOutcome]
@@ -66,6 +66,12 @@ class ModelledChain:
 
     def earnedUsd6(self, _: object, owner: str) -> int:
         return self.earned
+
+    def floorUsd6(self, _: object) -> int:
+        return int(self.life._floors[-1])
+
+    def refundableUsd6(self, _: object, bidder: str) -> int:
+        return 0
 
     def isInDefault(self, loan: int) -> bool:
         return bool(self.life._model.loans[loan].is_in_default(self.now))
@@ -179,7 +185,7 @@ def test_run__a_debt_after_the_sale_that_is_not_the_models__is_reported(chain, l
 
 @pytest.mark.parametrize(
     ("changes", "compared"),
-    [({}, len(RESERVE_DAYS)), ({"resale_usd6": USD}, 0), ({"coverage_bps": 100_000}, 0)],
+    [({}, len(RESERVE_DAYS)), ({"resale_usd6": 30_000 * USD}, 0), ({"coverage_bps": 100_000}, 0)],
 )
 def test_run_scenario__sold_or_swept__compares_no_reserves(
     live, monkeypatch, tmp_path, changes, compared

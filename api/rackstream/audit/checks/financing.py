@@ -2,7 +2,7 @@
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
 2. A deposit into a refinancing must reach the old loan whole.
-3. Each bid must beat the one before, and the last one must win.
+3. Each bid must beat the one before, or reach the floor. The last one must win, if it does.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
    holders. That is compared with the Vehicle's statement, and with what each contract received.
 """
@@ -32,7 +32,7 @@ from rackstream.formatting import UNIT, utc
 from rackstream.types import BPS, Address, ClusterId
 
 _LOAN_EVENTS: Final = ("LoanOpened", "Lent", "ServiceBooked", "Repaid")
-_AUCTION_EVENTS: Final = ("AuctionOpened", "BidPlaced", "AuctionClosed")
+_AUCTION_EVENTS: Final = ("FloorSet", "AuctionOpened", "BidPlaced", "AuctionClosed")
 _MIN_RAISE_BPS: Final = 200
 
 
@@ -60,6 +60,7 @@ class _Financing:
     loans: dict[Address, _Loan]
     leader: Address = ZERO_ADDRESS
     bid: int | None = None
+    floor: int = 0
     closed: TimedEvent | None = None
     owed_at_close: dict[Address, int] = field(default_factory=dict)
     stated: TimedEvent | None = None
@@ -163,6 +164,7 @@ class FinancingCheck:
 
         left = bid = financing.bid or 0
         lines = [Line("buyer", financing.leader, closed.event.fields["buyer"], Unit.TEXT)]
+        lines += [Line.at_least("floor", financing.floor, bid)] if financing.floor else []
         for rank, (address, loan) in enumerate(financing.loans.items(), 1):
             part = min(left, financing.owed_at_close[address] - assigned[address])
             lines.append(Line(f"loan {rank}", part, loan.repaid[auction]))
@@ -209,11 +211,14 @@ def _apply_to_loan(loan: _Loan, event: TimedEvent) -> None:
 
 def _apply_to_auction(financing: _Financing, event: TimedEvent) -> Iterator[Finding]:
     fields = event.event.fields
-    if event.name == "AuctionOpened":
+    if event.name == "FloorSet":
+        financing.floor = fields["floorUsd6"]
+    elif event.name == "AuctionOpened":
         financing.bid = None
     elif event.name == "BidPlaced":
         if (before := financing.bid) is not None:
             minimum = before + max(-(-before * _MIN_RAISE_BPS // BPS), UNIT)
+            minimum = financing.floor if before < financing.floor else minimum
             yield Finding(
                 Section.FINANCING,
                 f"cluster {financing.cluster_id}, bid of {fields['bidder']} at {utc(event.time)}",

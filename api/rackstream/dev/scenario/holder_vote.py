@@ -24,14 +24,26 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """The largest holder proposes. The two largest vote for, the third against, the rest not."""
+    """The largest holder proposes. The two largest vote for, the third against, the rest not.
+    If they refuse, it is the other way round."""
 
     def __init__(
-        self, offered: OfferedCluster, month: int, subject: str, calls: Sequence[VehicleCall]
+        self,
+        offered: OfferedCluster,
+        month: int,
+        subject: str,
+        calls: Sequence[VehicleCall],
+        refuses: bool = False,
     ) -> None:
-        self._offered = offered
+        self._offered, self._refuses = offered, refuses
         largest = sorted(offered.investors, key=lambda one: -one.shares)
-        self._ballots = list(zip(largest, (_FOR, _FOR, _AGAINST), strict=False))
+        self._ballots = list(
+            zip(
+                largest,
+                (_AGAINST, _AGAINST, _FOR) if refuses else (_FOR, _FOR, _AGAINST),
+                strict=False,
+            )
+        )
         consents = [offered.consent([ANYONE], *one)[0].data for one in calls]
         self._proposal = [offered.vehicle.address] * len(calls), [0] * len(calls), consents
         self._hash = keccak256(subject.encode())
@@ -54,7 +66,7 @@ class HolderVote:
             return [call(proposer, governor, "propose", *self._proposal, self.expected.subject)]
         if day == _VOTE_DAY:
             return [call(voter, governor, "castVote", self._id, one) for voter, one in ballots]
-        if day == _EXECUTE_DAY:
+        if day == _EXECUTE_DAY and not self._refuses:
             return [call(ANYONE.address, governor, "execute", *self._proposal, self._hash)]
         return []
 

@@ -4,7 +4,7 @@
 2. Post each day's hourly reports. On each payday customers pay, the income is distributed, and
    everybody's money is compared with the model, to the unit.
 3. Decide as trustee and lenders would: sweep cash while income covers debt service too little,
-   auction the GPUs after a default. The holders vote on a new operator and on a refinancing.
+   auction the GPUs after a default. The holders vote on an operator, a refinancing or a sale.
 4. Let the last income stream out, pay everybody, and count every dollar.
 5. Compare each month with what an outlook would have said.
 """
@@ -51,15 +51,22 @@ from rackstream.dev.scenario.plan import (
     BPS,
     DAY,
     HOUR,
+    LIFE_SECONDS,
     MONTH_SECONDS,
     TEST_DAYS,
     USD,
     LifeEnding,
 )
 from rackstream.dev.scenario.quiet_chain import PlannedCall, call
+from rackstream.domain.revenue.debt_service import (
+    first_floor_up,
+    hardware_value_down,
+    next_floor_up,
+)
 from rackstream.domain.revenue.exact_model import LifeModel
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
+from rackstream.features.offerings.contract import Office
 
 OnDay = Callable[[int], None]
 """Called after each day, with the number of its month; 0 is the acceptance test."""
@@ -113,6 +120,7 @@ class Life:
         self._sale: Sale | None = None
         self._auction_month: int | None = None
         """The month in which the last auction was opened."""
+        self._floors: list[int] = []
         self._waiting: list[PlannedCall] = []
         """Transactions of the next block."""
         self._votes: list[HolderVote] = []
@@ -135,8 +143,10 @@ class Life:
         for month in range(1, plan.months + 1):
             replacement = self._propose_replacement(month)
             refinancing = self._propose_refinancing(month)
+            self._propose_sale(month)
             self._pass_days(MONTH_SECONDS // DAY, month, replacement)
             self._pay(month, refinancing)
+            self._try_refused_sale(month)
             if self._sale is not None:
                 break
         if plan.outage is None and plan.refinancing is None:
@@ -231,6 +241,24 @@ class Life:
         waterfall, address = self._platform.waterfall, operator.address
         return call(address, waterfall, "withdrawOperatingCost", self._cluster, address)
 
+    @property
+    def _refused_sale(self) -> VehicleCall:
+        return self._offered.vehicle, "windUp", BUYER.address, 0, 0, _REASON
+
+    def _propose_sale(self, month: int) -> None:
+        if month == self._plan.refused_sale_month:
+            sale = self._refused_sale
+            self._votes.append(HolderVote(self._offered, month, "sell", [sale], refuses=True))
+            self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
+
+    def _try_refused_sale(self, month: int) -> None:
+        """The offices' consents count for four months. Their sale must wait for the holders."""
+        if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
+            return
+        refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
+        missing = refusal.arguments.get("office")
+        self._equal(f"month {month}", {"the holders' veto": (missing == Office.HOLDERS, True)})
+
     def _propose_refinancing(self, month: int) -> _Opening | None:
         """Start the vote on the new loan, if this is its month. Sponsor and trustee agree."""
         if self._plan.refinancing is None or self._plan.refinancing.month != month:
@@ -240,7 +268,7 @@ class Life:
         if limit < USD:
             return None
         loan = replace(self._plan.facilities[1], principal_usd6=limit)
-        opens: VehicleCall = (spare, "open", *opening(loan, payday + DAY, old.address, LENDERS[1]))
+        opens: VehicleCall = (spare, "open", *opening(loan, payday + DAY, old.address))
         self._votes.append(HolderVote(self._offered, month, "refinance loan 1", [opens]))
         self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *opens)
         return _Opening(opens, limit)
@@ -263,32 +291,44 @@ class Life:
         reports."""
         if not self._plan.coverage_bps or result.coverage_bps is None:
             return
-        is_low = result.coverage_bps < self._plan.coverage_bps
-        for loan, facility in zip(self._model.loans, self._offered.facilities, strict=True):
-            if loan.is_swept != is_low:
-                order = call(TRUSTEE.address, facility, "sweepCash", is_low, _REASON)
-                self._waiting.append(order)
-                loan.is_swept = is_low
+        before = [loan.is_swept for loan in self._model.loans]
+        self._model.sweep(result.coverage_bps < self._plan.coverage_bps, self._now)
+        self._waiting += [
+            call(TRUSTEE.address, facility, "sweepCash", loan.is_swept, _REASON)
+            for loan, facility, was in zip(
+                self._model.loans, self._offered.facilities, before, strict=True
+            )
+            if loan.is_swept != was
+        ]
 
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
-        """Once the most senior loan is in default, its agent opens an auction, and the buyer
-        outbids its rivals. It closes on the next payday, unless the default is cured by then."""
+        """Once the most senior loan is in default, its lender opens an auction. Whoever would pay
+        the floor bids, the buyer last. On the next payday it closes, or fails and opens again."""
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:
             return
-        if self._auction_month == result.number - 1:
+        plan, has_ended = self._plan, self._auction_month == result.number - 1
+        if has_ended and plan.bid_usd6 >= self._floors[-1]:
             self._sell(result.number)
             return
+        age = self._now + 1 - self._model.starts_at
+        book = hardware_value_down(
+            plan.price_usd6, accepted=1, planned=1, age_seconds=age, life_seconds=LIFE_SECONDS
+        )
+        floor = (
+            next_floor_up(self._floors[-1]) if has_ended else first_floor_up(book, plan.price_usd6)
+        )
         auction, facility = self._offered.auction, self._offered.facilities[lead]
         calls = [] if self._auction_month is None else [call(ANYONE.address, auction, "expire")]
-        calls += [
-            call(LENDERS[lead].address, auction, "enforce", facility.address, 0),
-            *(call(rival.address, auction, "bid", bid) for rival, bid in self._rivals),
-            call(BUYER.address, auction, "bid", self._plan.bid_usd6),
-        ]
+        calls.append(call(LENDERS[lead].address, auction, "enforce", facility.address, 0))
+        bids = [*self._rivals, (BUYER, plan.bid_usd6)]
+        calls += [call(bidder.address, auction, "bid", bid) for bidder, bid in bids if bid >= floor]
         self._offered.chain.at(self._now + 1, calls)
         self._model.distribute(self._now + 1)
         self._auction_month = result.number
+        self._floors.append(floor)
+        [found] = self._offered.chain.read((auction, "floorUsd6", ()))
+        self._equal(f"month {result.number}", {"the floor": (found, floor)})
 
     @property
     def _rivals(self) -> list[tuple[Account, int]]:
@@ -319,11 +359,11 @@ class Life:
         if model.operator_earned > (self._dismissed_usd6 or 0):
             is_replaced = self._dismissed_usd6 is not None
             self._waiting.append(self._withdrawal(NEW_OPERATOR if is_replaced else OPERATOR))
-        if self._auction_month is not None:
-            self._waiting += [
-                call(ANYONE.address, offered.auction, "withdraw", rival.address)
-                for rival, _ in self._rivals
-            ]
+        for bidder in (*RIVALS, BUYER) if self._floors else ():
+            if offered.chain.read((offered.auction, "refundableUsd6", (bidder.address,)))[0]:
+                self._waiting.append(
+                    call(ANYONE.address, offered.auction, "withdraw", bidder.address)
+                )
         for lender, loan, facility in zip(LENDERS, model.loans, offered.facilities, strict=False):
             if loan.booked + loan.prepaid:
                 self._waiting.append(call(ANYONE.address, facility, "claim", lender.address))
@@ -374,6 +414,7 @@ class Life:
             votes=votes,
             dismissed_operator=self._dismissed_usd6,
             refinanced=self._refinanced_usd6,
+            floors=tuple(self._floors),
         )
 
     # -------------------------------------------------------------- contracts and model
@@ -499,7 +540,7 @@ class Life:
         earned, bid = model.operator_earned, self._plan.bid_usd6
         first = earned if self._dismissed_usd6 is None else self._dismissed_usd6
         kept = model.reserve + model.undistributed + model.operator - earned
-        has_bid = self._auction_month is not None
+        has_bid = bool(self._floors) and bid >= self._floors[-1]
         expected = {
             **{
                 one.account.name: (

@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.contracts import Contract
+from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.dev_accounts import Account
@@ -33,7 +33,7 @@ from rackstream.dev.scenario.plan import (
     split_evenly,
 )
 from rackstream.dev.scenario.quiet_chain import PlannedCall, QuietChain, call
-from rackstream.domain.revenue.repayment_tables import level_payments
+from rackstream.domain.revenue.repayment_tables import level_payments, max_payment_bps
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.kit.processes import Supervisor
@@ -174,7 +174,8 @@ async def _register(
     for number, loan in enumerate(plan.facilities, 1):
         names = f"Loan {number}", f"LOAN{cluster_id}"
         ceiling = loan.principal_usd6 or refinancing_ceiling_usd6(plan), loan.rate_bps
-        arguments = *names, vehicle.address, cluster_id, *ceiling, [*core, stablecoin]
+        payment = max_payment_bps(loan.rate_bps, level_payments(loan.rate_bps, loan.payments))
+        arguments = *names, vehicle.address, cluster_id, *ceiling, payment, [*core, stablecoin]
         facilities.append(await create("Facility", *arguments))
     parts = zip(dev_accounts.HOLDERS, split_evenly(plan.shares, _WEIGHTS), strict=False)
     investors = tuple(Investor(account, part) for account, part in parts if part)
@@ -208,9 +209,9 @@ def refinancing_ceiling_usd6(plan: LifePlan) -> int:
     return min(loan.principal_usd6 + interest, _MAX_PRINCIPAL_USD6)
 
 
-def opening(loan: LoanPlan, until: int, payee: str, agent: Account) -> tuple[object, list[int]]:
+def opening(loan: LoanPlan, until: int, payee: str) -> tuple[object, list[int]]:
     """The arguments of a facility's `open`. Lenders can deposit before `until`."""
-    terms = (loan.principal_usd6, loan.rate_bps, until, 60 * DAY, payee, agent.address)
+    terms = (loan.principal_usd6, loan.rate_bps, until, 60 * DAY, payee, ZERO_ADDRESS)
     return terms, list(level_payments(loan.rate_bps, loan.payments))
 
 
@@ -337,8 +338,8 @@ def install(offered: OfferedCluster) -> int:
     schedule = call(TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // HOUR, spec)
     chain.at(live_at - _NOTICE_DAYS * DAY, [schedule])
     calls = [call(TRUSTEE.address, offered.vehicle, "goLive", _DOCUMENT)]
-    for lender, loan, facility in _first_loans(offered):
-        terms, table = opening(loan, live_at + 2 * TEST_DAYS * DAY, SUPPLIER.address, lender)
+    for _, loan, facility in _first_loans(offered):
+        terms, table = opening(loan, live_at + 2 * TEST_DAYS * DAY, SUPPLIER.address)
         calls += offered.consent((SPONSOR, TRUSTEE), facility, "open", terms, table)
         calls.append(offered.act(facility, "open", terms, table))
     chain.at(live_at, calls)

@@ -115,6 +115,7 @@ class LifeOutcome:
     votes: tuple[VoteResult, ...] = ()
     dismissed_operator: int | None = None
     refinanced: int = 0
+    floors: tuple[int, ...] = ()
 
     @property
     def income(self) -> int:

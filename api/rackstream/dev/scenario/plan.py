@@ -122,6 +122,7 @@ class LifePlan:
         rivals_usd6: The bids for a GPU that the buyer outbids, lowest first.
         returned_bps: None if the GPUs are delivered; otherwise the part of its deposit that the
             supplier returns.
+        refused_sale_month: Sponsor and trustee want to sell for nothing, and the holders vote no.
     """
 
     name: str
@@ -148,6 +149,7 @@ class LifePlan:
     rivals_usd6: tuple[int, ...] = ()
     outage: Outage | None = None
     refinancing: Refinancing | None = None
+    refused_sale_month: int | None = None
 
     def __post_init__(self) -> None:
         """Refuse what the contracts would refuse later, and what would take hours to run."""
@@ -193,6 +195,8 @@ class LifePlan:
         if self.outage:
             _within("outage.fromMonth", self.outage.month, 1, MAX_MONTHS)
             _within("outage.voteMonth", self.outage.vote_month, self.outage.month, MAX_MONTHS)
+        if self.refused_sale_month is not None:
+            _within("refusedSale.month", self.refused_sale_month, 1, MAX_MONTHS)
         if self.refinancing:
             _within("the number of loans with a refinancing", len(self.loans), 1, MAX_LOANS - 1)
             _within("refinancing.month", self.refinancing.month, 1, MAX_MONTHS)

@@ -51,11 +51,17 @@ PRESETS: Final[Mapping[str, LifePlan]] = {
     ),
     "default": replace(
         _STARTER,
-        name="The customer leaves after 14 months; the GPUs go to the highest bidder",
+        name="The customer leaves after 14 months; the floor falls until a bid reaches it",
         months=24,
         rents=(RentFrom(1, 2_200_000), RentFrom(15, 0)),
         rivals_usd6=(9_000 * USD, 13_500 * USD),
         resale_usd6=16_000 * USD,
+    ),
+    "sale-refused": replace(
+        _STARTER,
+        name="Sponsor and trustee want to sell; the holders say no and keep their income",
+        months=12,
+        refused_sale_month=6,
     ),
     "operator-fails": replace(
         _STARTER,

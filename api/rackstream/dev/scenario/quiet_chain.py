@@ -86,11 +86,10 @@ class QuietChain:
         receipts = rpc_batch(self._port, [("eth_getTransactionReceipt", [each]) for each in hashes])
         for one, receipt in zip(calls, receipts, strict=True):
             if receipt is None or receipt["status"] != "0x1":
-                raise self._refusal(one)
+                raise self.refusal_of(one)
 
-    def _refusal(self, failed: PlannedCall) -> Exception:
-        """Find the error of a failed transaction by running it again on the state after its
-        block."""
+    def refusal_of(self, failed: PlannedCall) -> ContractReverted:
+        """The error of a transaction on the newest state; "Unknown" if it has none."""
         request = {"from": failed.sender, "data": "0x" + failed.data.hex()}
         if failed.to is not None:
             request["to"] = failed.to

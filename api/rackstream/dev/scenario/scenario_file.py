@@ -42,6 +42,9 @@ voteMonth = 8
 month = 12
 ratePercent = 7
 payments = 24
+
+[refusedSale]                     # optional: the offices want to sell, and the holders vote no
+month = 6
 ```
 
 Amounts are exact: at most six decimals, a dot before them.
@@ -62,7 +65,9 @@ _MAX_BYTES: Final = 100_000
 
 
 _KEYS: Final = {
-    "": ("name", "months", "gpus", "shares", "loans", "rent", "outage", "refinancing"),
+    "": (
+        "name", "months", "gpus", "shares", "loans", "rent", "outage", "refinancing", "refusedSale",
+    ),
     "gpus": (
         "count", "price", "powerWatts", "idleWatts", "pue", "energyPerKwh", "otherCostPerHour",
         "reservePercent", "reserveTarget", "resalePrice", "rivalBids",
@@ -72,6 +77,7 @@ _KEYS: Final = {
     "rent": ("perGpuHour", "utilisationPercent", "monthsInAdvance", "leastCoverage"),
     "outage": ("fromMonth", "voteMonth"),
     "refinancing": ("month", "ratePercent", "payments"),
+    "refusedSale": ("month",),
     "rent.perGpuHour": ("fromMonth", "price"),
 }  # fmt: skip
 
@@ -145,6 +151,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
     gpus, shares, rent = top.table("gpus"), top.table("shares"), top.table("rent")
     loans, prices = top.tables("loans", []), rent.tables("perGpuHour")
     outage, new_loan = top.optional_table("outage"), top.optional_table("refinancing")
+    sale = top.optional_table("refusedSale")
     return LifePlan(
         name=top.text("name"),
         months=top.number("months", 1),
@@ -179,6 +186,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
         rivals_usd6=gpus.numbers("rivalBids", USD),
         outage=_outage(outage) if outage else None,
         refinancing=_refinancing(new_loan) if new_loan else None,
+        refused_sale_month=sale.number("month", 1) if sale else None,
     )
 
 

@@ -185,13 +185,16 @@ def notes(outcome: LifeOutcome) -> Iterator[str]:
     defaults = [month.number for month in months if month.is_default]
     if defaults:
         yield f"A loan was in default in {_span(defaults)}."
+    if outcome.floors:
+        floors = ", ".join(map(_short, outcome.floors))
+        yield f"Each auction’s floor, below which nothing is sold: {floors}."
     if outcome.sale is not None:
         sale = outcome.sale
         yield (
             f"Sold in month {sale.month} for {_short(sale.price)}: lenders {_short(sale.lenders)},"
             f" operator {_short(sale.operator)}, holders {_short(sale.holders)}."
         )
-        if rivals := outcome.plan.rival_bids_usd6:
+        if rivals := [bid for bid in outcome.plan.rival_bids_usd6 if bid >= outcome.floors[-1]]:
             yield f"Outbid and refunded: {', '.join(map(_short, rivals))}."
         if sale.prepaid_rent:
             yield (
@@ -206,9 +209,10 @@ def _decisions(outcome: LifeOutcome) -> Iterator[str]:
     if down := [month.number for month in outcome.months if plan.is_down(month.number)]:
         yield f"No GPU ran in {_span(down)}. The operator earned nothing for that time."
     for vote in outcome.votes:
+        verb = "voted" if vote.shares_for > vote.shares_against else "refused"
         yield (
-            f"In month {vote.month} the holders voted to {vote.subject}: {vote.shares_for:,} shares"
-            f" for, {vote.shares_against:,} against."
+            f"In month {vote.month} the holders {verb} to {vote.subject}: {vote.shares_for:,}"
+            f" shares for, {vote.shares_against:,} against."
         )
     if outcome.dismissed_operator is not None:
         yield (
@@ -265,7 +269,7 @@ def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str
 _COUNTS: Final = frozenset(
     {"number", "month", "months", "gpus", "shares", "payments", "compared", "reports", "days"}
     | {"watts", "idleWatts", "monthsInAdvance", "defaultMonths"}
-    | {"voteMonth", "sharesFor", "sharesAgainst"}
+    | {"voteMonth", "refusedSaleMonth", "sharesFor", "sharesAgainst"}
 )
 
 

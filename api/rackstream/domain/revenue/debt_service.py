@@ -131,3 +131,13 @@ def hardware_value_down(
         return 0
     remaining = max(life_seconds - max(age_seconds, 0), 0)
     return price_usd6 * accepted * remaining // (life_seconds * planned)
+
+
+def first_floor_up(book_usd6: int, price_usd6: int) -> int:
+    """The floor of a first auction, from the hardware's book value and its price."""
+    return max(next_floor_up(book_usd6), -(-price_usd6 // 10))
+
+
+def next_floor_up(floor_usd6: int) -> int:
+    """The floor after an auction that failed."""
+    return floor_usd6 - floor_usd6 // 4

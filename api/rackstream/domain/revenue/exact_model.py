@@ -226,6 +226,12 @@ class LifeModel:
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
 
+    def sweep(self, is_on: bool, now: int) -> None:
+        """Only the most junior loan that is owed money can sweep cash."""
+        last = next((loan for loan in reversed(self.loans) if loan.owed(now)), None)
+        for loan in self.loans:
+            loan.is_swept = is_on and loan is last
+
     def refinance(self, now: int) -> int:
         """The second loan lends what the first is owed, and repays it; the amount."""
         old, spare = self.loans[:2]
@@ -301,7 +307,7 @@ def paydays(
 ) -> Iterator[Payday]:
     """Run the model from its last reported hour on, with a distribution after each month.
 
-    With `sweep_below_bps`, the loans sweep cash after each month with a lower coverage.
+    With `sweep_below_bps`, a loan sweeps cash after each month with a lower coverage.
     """
     for month in months:
         since = model.starts_at + model.hours * HOUR
@@ -324,8 +330,8 @@ def paydays(
         coverage = coverage_down(month.earned_usd6 - (model.operator_due(now) - costs), due)
         for loan in model.loans:
             loan.book(now)
-            if sweep_below_bps and coverage is not None:
-                loan.is_swept = coverage < sweep_below_bps
+        if sweep_below_bps and coverage is not None:
+            model.sweep(coverage < sweep_below_bps, now)
         yield Payday(
             month.paid_usd6,
             model.operator - before[0],

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from fractions import Fraction
+from itertools import pairwise
 from typing import Final
 
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, YEAR_SECONDS
@@ -32,6 +33,14 @@ def equal_parts(_rate_bps: int, periods: int) -> tuple[int, ...]:
 def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
     """Interest alone, and the whole principal in the last period."""
     return (*(BPS for _ in range(periods - 1)), 0)
+
+
+def max_payment_bps(rate_bps: int, table: tuple[int, ...]) -> int:
+    """The most principal and interest of one period, rounded down as a Facility does."""
+    return max(
+        before - after + before * rate_bps * PERIOD_SECONDS // (BPS * YEAR_SECONDS)
+        for before, after in pairwise((BPS, *table))
+    )
 
 
 REPAYMENTS: Final[Mapping[str, Callable[[int, int], tuple[int, ...]]]] = {

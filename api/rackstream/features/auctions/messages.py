@@ -16,6 +16,8 @@ def describe_stage(sale: Sale, now: int) -> str:
         return f"The cluster was sold to {sale.bids[0].bidder}."
     if lot is None:
         return "No auction is running." + (" The last one sold nothing." if sale.number else "")
+    if stage is Stage.FAILED:
+        return "No bid reached the floor. Anybody can end the auction. The next floor is lower."
     if stage is Stage.OVERDUE:
         return "The auction was not closed in time. Anybody can end it, which frees the bid."
     if stage is Stage.CURED:
@@ -45,6 +47,8 @@ def describe_per_share(parts: PriceDivision, supply: int) -> str:
 def describe_appraisal(appraisal: Appraisal) -> str:
     fair, cure = dollars(appraisal.fair_usd6), dollars(appraisal.cure_usd6)
     text = f"Keepers close no auction below {fair}, but anybody else can."
+    if appraisal.is_floor:
+        text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."
     curing = f" Curing the default costs {cure} today. Anybody can repay that."
     return text + curing if appraisal.cure_usd6 else text
 

@@ -57,7 +57,12 @@ async def enforce(
         await _approval(platform, sale, lender, bid_usd6),
         auction.step("enforce", facility.address, bid_usd6, text=text),
         terms=[
-            "Admitted investors can bid for 30 days. Without a higher bid, you buy the cluster.",
+            "Admitted investors can bid for 30 days. "
+            + (
+                f"Nothing is sold unless a bid reaches the floor, {dollars(sale.floor_usd6)}."
+                if bid_usd6 < sale.floor_usd6
+                else "Without a higher bid, you buy the cluster."
+            ),
             *await _terms(platform, sale, bid_usd6, await sale.vehicle.read("prospectus")),
             "The cluster is then retired, and debt that the price does not cover stays unpaid.",
             _ENFORCED,
@@ -129,7 +134,7 @@ def ending(sale: Sale, now: int) -> Step | None:
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
         return sale.auction.step("close", text=text)
-    if stage in (Stage.OVERDUE, Stage.CURED):
+    if stage in (Stage.FAILED, Stage.OVERDUE, Stage.CURED):
         return sale.auction.step("expire", text=f"End the auction of {name} without a sale.")
     return None
 

@@ -11,6 +11,7 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.debt_service import first_floor_up
 from rackstream.errors import NotFound
 from rackstream.features.clusters.governance import Auction, Lot, governance_of
 from rackstream.features.loans.contract import MIN_DEFAULT_USD6
@@ -33,6 +34,8 @@ class Stage(StrEnum):
     """No auction is running, and none has sold the cluster."""
     BIDDING = "bidding"
     CLOSING = "closing"
+    FAILED = "failed"
+    """No bid reached the floor. It can only expire."""
     OVERDUE = "overdue"
     """Nobody closed it in time. It can only expire."""
     CURED = "cured"
@@ -50,22 +53,22 @@ class Bid:
 @dataclass(frozen=True, slots=True)
 class Appraisal:
     """The GPUs' book value, the lowest bid that keepers close, and the whole dollars that would
-    keep the loans in default sound for a day."""
+    keep the loans in default sound for a day. With `is_floor`, nobody can close a lower bid."""
 
     book_usd6: int
     fair_usd6: int
     cure_usd6: int
+    is_floor: bool
 
     @classmethod
-    def of(cls, reading: LoansReading, now: int) -> Appraisal:
+    def of(cls, reading: LoansReading, now: int, floor_usd6: int | None) -> Appraisal:
         cure = sum(
             loan.service.cure_up(loan.debt_usd6, now, loan.state.terms.grace_seconds, SECONDS_A_DAY)
             for loan in reading.loans
             if loan.is_in_default
         )
-        # GPUs that are written off, or were never accepted, are not worth nothing.
-        fair = max(3 * reading.value_usd6 // 4, reading.hardware.price_paid_usd6 // 10)
-        return cls(reading.value_usd6, fair, -(-cure // UNIT) * UNIT)
+        fair = floor_usd6 or first_floor_up(reading.value_usd6, reading.hardware.price_paid_usd6)
+        return cls(reading.value_usd6, fair, -(-cure // UNIT) * UNIT, floor_usd6 is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +98,11 @@ class Sale:
     refundable_usd6: Mapping[Address, int]
     appraisal: Appraisal | None
 
+    @property
+    def floor_usd6(self) -> int:
+        """0 if the release has none, or no sale is at stake."""
+        return self.appraisal.fair_usd6 if self.appraisal and self.appraisal.is_floor else 0
+
     def stage(self, now: int) -> Stage:
         if self.lot is None:
             return Stage.SOLD if self.is_sold else Stage.NONE
@@ -102,6 +110,8 @@ class Sale:
             return Stage.CURED
         if now < self.lot.ends_at:
             return Stage.BIDDING
+        if self.lot.bid_usd6 < self.floor_usd6:
+            return Stage.FAILED
         return Stage.CLOSING if now < self.lot.ends_at + CLOSING_SECONDS else Stage.OVERDUE
 
 
@@ -160,7 +170,7 @@ class AuctionReader:
             division,
             defaulted,
             {bidder: usd6 for bidder, usd6 in zip(bidders, amounts, strict=True) if usd6},
-            Appraisal.of(loans, block.time) if loans else None,
+            Appraisal.of(loans, block.time, await auction.floor_usd6(block=at)) if loans else None,
         )
 
     def _followed(self, contract: Auction | Vehicle, *names: str) -> FollowedEvents:

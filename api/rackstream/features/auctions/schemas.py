@@ -33,6 +33,7 @@ class SaleParts(Model):
 class SaleAppraisal(Model):
     book_usd6: BigInteger = Field(description="Price of the accepted GPUs less depreciation.")
     fair_usd6: BigInteger = Field(description="Keepers close no auction below it.")
+    is_floor: bool = Field(description="Whether the contract closes none below `fairUsd6` either.")
     cure_usd6: BigInteger = Field(description="Repaying this ends all defaults for a day.")
 
 

@@ -3,7 +3,7 @@
 | task | due when |
 |---|---|
 | close an auction | bidding has ended, unless the bid is low or income is paused |
-| let it expire | the default is cured, or it could not be closed for 14 days |
+| let it expire | no bid reached the floor, the default is cured, or 14 days have passed |
 | return a bid | no auction is running, so the bidder cannot use the money again |
 """
 

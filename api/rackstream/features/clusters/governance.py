@@ -27,6 +27,7 @@ class CallKind(IntEnum):
     WIND_UP = 6
     REFINANCE = 7
     DECLARE_RELATED = 8
+    APPOINT_TRANSFER_AGENT = 9
 
 
 class ProposalState(IntEnum):
@@ -74,6 +75,13 @@ class Covenants(Contract):
         """Raises ContractReverted if the Vehicle never makes this call."""
         return CallKind(await self.read("kindOf", target, data, block=block))
 
+    async def lender_agents(self, *, block: At = "latest") -> tuple[Address, ...] | None:
+        """The lenders who decide on costs; None before release 0.5.0, which made the promises."""
+        try:
+            return tuple(await self.read("lenderAgents", block=block))
+        except ContractReverted:
+            return None
+
 
 class Auction(Contract):
     """contracts/finance/IAuction.sol."""
@@ -85,6 +93,13 @@ class Auction(Contract):
         lot = await self.read("lot", block=block)
         enforced = None if lot.facility == ZERO_ADDRESS else lot.facility
         return record_of(Lot, lot, facility=enforced) if lot.endsAt else None
+
+    async def floor_usd6(self, *, block: At = "latest") -> int | None:
+        """The floor of the running auction, or of the next; None before release 0.5.0."""
+        try:
+            return int(await self.read("floorUsd6", block=block))
+        except ContractReverted:
+            return None
 
     async def refundable_usd6(self, bidder: Address, *, block: At = "latest") -> int:
         return int(await self.read("refundableUsd6", bidder, block=block))
@@ -130,3 +145,9 @@ async def governance_of(vehicle: Contract, *, block: At = "latest") -> Governanc
         Auction(client, await vehicle.read("auction", block=block)),
         None if governor == ZERO_ADDRESS else HolderGovernor(client, governor),
     )
+
+
+async def keeps_promises(vehicle: Contract) -> bool:
+    """Whether a Vehicle is of release 0.5.0 or later."""
+    governance = await governance_of(vehicle)
+    return governance is not None and await governance.covenants.lender_agents() is not None

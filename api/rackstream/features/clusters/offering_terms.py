@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from rackstream.config_files import Problems, check_keys, sha256_of
 from rackstream.domain.amounts import parse_amount
+from rackstream.domain.revenue.repayment_tables import equal_parts, level_payments, max_payment_bps
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange
 from rackstream.features.clusters.terms import (
@@ -23,11 +24,12 @@ from rackstream.features.clusters.terms import (
     MAX_RATE,
     MAX_TARIFF,
     ON_ORDER,
+    SHORTEST_TERM,
     Term,
     keys_of,
     parse_flag,
 )
-from rackstream.formatting import exact_dollars, parse_utc, percent, price, shares, utc
+from rackstream.formatting import dollars, exact_dollars, parse_utc, percent, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, Address
 
 SHARE: Final = 10**6
@@ -42,6 +44,9 @@ DEFAULT_TEST_EPOCHS: Final = 168
 MAX_LOANS: Final = 4
 MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
+DEFAULT_SHORTEST_TERM: Final = 36
+ANY_PAYMENT_BPS: Final = 2 * BPS
+"""More than any period of any loan needs. Facilities before release 0.5.0 have no lower limit."""
 
 SPARE_SYMBOL: Final = "REFI"
 """The symbol of a spare facility begins with this. Nothing else on chain marks it."""
@@ -67,7 +72,7 @@ _KEYS: Final = keys_of(ON_ORDER, ACCEPTANCE_TEST, MAX_TARIFF, MAX_CONTRACTED_RAT
     "excludedCountries",
     *(f"lock{name}" for name in _CLASSES),
 }
-_LOAN_KEYS: Final = keys_of(MAX_RATE) | {"rank", "maxPrincipal", "refinanceable"}
+_LOAN_KEYS: Final = keys_of(MAX_RATE, SHORTEST_TERM) | {"rank", "maxPrincipal", "refinanceable"}
 
 
 @dataclass(frozen=True)
@@ -184,6 +189,24 @@ class LoanLimits:
     principal_usd6: int
     rate_bps: int
     is_spare: bool = False
+    payment_bps: int = ANY_PAYMENT_BPS
+
+    @classmethod
+    def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
+        """The limits that allow equal parts or level payments over `periods`, but no more."""
+        tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
+        payment = max(max_payment_bps(rate_bps, table) for table in tables)
+        return cls(principal_usd6, rate_bps, payment_bps=payment)
+
+    @property
+    def max_payment_usd6(self) -> int:
+        """The most that falls due in 30 days. The contract rounds its check down."""
+        return -(-self.principal_usd6 * (self.payment_bps + 1) // BPS)
+
+    def __str__(self) -> str:
+        text = f"at most {price(self.principal_usd6)} at up to {_percent(self.rate_bps)} a year"
+        payment = f", with at most {dollars(self.max_payment_usd6)} due in 30 days"
+        return text + payment if self.payment_bps < ANY_PAYMENT_BPS else text
 
 
 @dataclass(frozen=True)
@@ -205,10 +228,7 @@ class PriorClaims:
         )
         for rank, loan in enumerate(self.loans, start=1):
             purpose = f" kept to refinance loan {rank - 1}," if loan.is_spare else ""
-            yield (
-                f"loan {rank},{purpose} repaid before the holders earn: at most"
-                f" {price(loan.principal_usd6)} at up to {_percent(loan.rate_bps)} a year"
-            )
+            yield f"loan {rank},{purpose} repaid before the holders earn: {loan}"
         if not self.loans:
             yield "no loans"
 
@@ -387,7 +407,8 @@ def _loans(loans: object, problems: Problems) -> tuple[LoanLimits, ...] | None:
     for loan in loans[:MAX_LOANS]:
         given = _table("loans", loan, _LOAN_KEYS, problems)
         rank = check(_rank, given, len(loans))
-        limits = check(LoanLimits, check(_principal, given), check(MAX_RATE.read, given))
+        term = check(SHORTEST_TERM.read, given, DEFAULT_SHORTEST_TERM)
+        limits = check(LoanLimits.over, check(_principal, given), check(MAX_RATE.read, given), term)
         has_spare = check(parse_flag, given, "refinanceable")
         if rank in by_rank:
             problems.add(Duplicated("rank", rank))

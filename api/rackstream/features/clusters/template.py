@@ -78,5 +78,6 @@ def offering_lines(model: GpuModel, count: int, today: date) -> list[str]:
         line("rank", 1, "1 is repaid first"),
         line("maxPrincipal", f"${loan * 100:,}"),
         line("maxRate", "12%", "a year"),
+        line("shortestTerm", "36 periods", "of 30 days; no payment is higher than over this term"),
         line("refinanceable", True, "a later loan can replace it"),
     ]

@@ -78,6 +78,7 @@ SECONDS: Final = Unit(
     _time,
     5 * YEAR_SECONDS,
 )
+PERIODS: Final = Unit({"": 1, "period": 1}, lambda periods: counted(periods, "period"), 36)
 HOURS: Final = Unit(
     {"hour": 1, "day": 24, "week": 168}, lambda hours: _time(hours * EPOCH_SECONDS), 168
 )
@@ -174,6 +175,7 @@ MAX_CONTRACTED_RATE: Final = Term(
     CONTRACTED_RATE.usual,
 )
 MAX_RATE: Final = Term("maxRate", "maxRateBps", PERCENT, (0, BPS), (100, 3_500))
+SHORTEST_TERM: Final = Term("shortestTerm", "shortestTerm", PERIODS, (1, 120))
 
 
 def keys_of(*terms: Term) -> frozenset[str]:

@@ -59,8 +59,8 @@ REVERTS: Final[Reverts] = {
     ),
     "CapitalProceeds_NothingToClaim": "{owner} has no proceeds to claim from cluster {clusterId}.",
     "CapitalProceeds_Frozen": (
-        "An order has frozen {owner} in cluster {clusterId}. Its proceeds are held until the freeze"
-        " ends."
+        "An order has frozen {owner} in cluster {clusterId}, or it is a lost wallet. Its proceeds"
+        " are held until the freeze ends, or the wallet is recovered here."
     ),
     "CapitalProceeds_Overdrawn": (
         "The claim is for {amountUsd6}, but only {limit:usd} of the cluster’s proceeds is left."

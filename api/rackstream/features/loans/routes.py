@@ -82,7 +82,7 @@ async def _refinanceable(platform: Platform, found: LoansReading, now: int) -> l
 
 @routes.wallet("/refinance")
 async def get_refinance(
-    request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str
+    request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str = ""
 ) -> Response:
     """The transaction that proposes to refinance a loan, with level payments."""
     platform, cluster_id = site_of(request).platform, parse_clusters(clusters)[0]
@@ -100,7 +100,7 @@ async def get_refinance(
         repayment="level",
         lend_until=(await platform.now() // SECONDS_A_DAY + day_count + 1) * SECONDS_A_DAY,
         grace_days=60,
-        agent=parse_address(agent.strip(), "agent"),
+        agent=parse_address(agent.strip(), "agent") if agent.strip() else None,
     )
     return await simulated_step(request, consents.agree, cluster_id, call)
 

@@ -116,7 +116,7 @@ class LoansAnswer(Model):
     )
     loans: list[ClusterLoan] = Field(description="By seniority.")
     waiting_calls: list[WaitingCall]
-    risks: list[OfferingTerm] = Field(description="Show them to a lender.")
+    promises: list[OfferingTerm] = Field(description="Show them to a lender.")
 
 
 def loans_answer(
@@ -136,7 +136,7 @@ def loans_answer(
         coverage=None if coverage is None else DebtCoverage.from_record(coverage),
         loans=_loans(reading, block) if reading else [],
         waiting_calls=[waiting_call(call, reading.debts_usd6 if reading else {}) for call in calls],
-        risks=[OfferingTerm.from_record(risk) for risk in reading.risks] if reading else [],
+        promises=[OfferingTerm.from_record(term) for term in reading.promises] if reading else [],
     )
 
 

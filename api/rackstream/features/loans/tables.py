@@ -61,7 +61,7 @@ def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
             yield _schedule_table(f"Schedule of loan {rank}", loan.service)
         elif now < loan.state.starts_at:
             yield _schedule_table(f"Schedule of loan {rank} if all is lent", in_full(loan))
-    yield from map(str, reading.risks)
+    yield from map(str, reading.promises)
 
 
 def _coverage_table(reading: LoansReading) -> Table:

@@ -225,5 +225,7 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
         f"This cluster is being auctioned{until}: a sale ends its income, and the leading bid of"
         f" {bid} would leave holders {each}."
     )
+    if sale.lot.bid_usd6 < sale.floor_usd6:
+        text += f" But nothing is sold below the floor of {dollars(sale.floor_usd6)}."
     since = sale.bids[-1].at
     yield Notice(Kind.AUCTION, Weight.ALERT, cluster.id, text, action, ends, since, sale.number)

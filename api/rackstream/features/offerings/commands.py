@@ -205,7 +205,14 @@ async def refund(
     type=Wallet(),
     help="Acts for the holders. Default: the cluster’s trustee; for a new cluster, the signer.",
 )
-async def create(run: Run, path: Path, sponsor: Address | None, trustee: Address | None) -> None:
+@click.option("--beyond-income", is_flag=True, help="Allow loans that the forecast cannot serve.")
+async def create(
+    run: Run,
+    path: Path,
+    sponsor: Address | None,
+    trustee: Address | None,
+    beyond_income: bool = False,
+) -> None:
     """Register a cluster whose shares are to be offered; later, open it for subscriptions.
 
     The first run deploys the cluster’s Vehicle, registers the cluster and its share, and appoints
@@ -219,7 +226,9 @@ async def create(run: Run, path: Path, sponsor: Address | None, trustee: Address
     for warning in cluster.warnings():
         run.warn(f"warning: {warning}")
     arguments = run.platform, run.address, cluster, sponsor, trustee
-    sent = await run.send(partial(creation.create, *arguments, deployer=run.deployer))
+    sent = await run.send(
+        partial(creation.create, *arguments, deployer=run.deployer, beyond_income=beyond_income)
+    )
     offered = await creation.find_offered(run.platform, cluster, sponsor)
     assert offered is not None
     cluster_id, vehicle = offered.cluster_id, offered.vehicle.address

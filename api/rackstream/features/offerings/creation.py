@@ -20,12 +20,19 @@ from rackstream.chain.record.verification import past_transaction
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
+from rackstream.domain.revenue.outlook import MONTH_HOURS
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ConfigurationError, Conflict, DeploymentError
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.governance import governance_of
-from rackstream.features.clusters.offering_terms import SPARE_SYMBOL, LoanLimits, OfferingPlan
+from rackstream.features.clusters.offering_terms import (
+    ANY_PAYMENT_BPS,
+    SPARE_SYMBOL,
+    LoanLimits,
+    OfferingPlan,
+)
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.offerings.contract import (
     CREATION_EVENTS,
@@ -34,14 +41,17 @@ from rackstream.features.offerings.contract import (
     Vehicle,
     first_block,
 )
+from rackstream.features.offerings.lost_wallets import pays_lost_wallets
+from rackstream.features.offerings.promises import OLDER_RELEASES, Figures, promises_of
 from rackstream.features.offerings.reader.offerings import OfferingReader, read_loan_limits
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.features.offerings.risks import risks_of
 from rackstream.features.platform.reader import members_of
-from rackstream.types import UINT32_MAX, Address, ClusterId
+from rackstream.formatting import dollars
+from rackstream.types import BPS, EPOCH_SECONDS, UINT32_MAX, Address, ClusterId
 
 _SEARCHED_TRANSACTIONS: Final = 100
 _PARALLEL_CALLS: Final = 16
+_MIN_COVERAGE_BPS: Final = 12_000
 
 _CORE: Final = ("Authority", "ClusterRegistry", "IdentityRegistry", "MetricsOracle", "Waterfall")
 """The first fields of `VehicleSystem`, and of the struct that a Facility is created with."""
@@ -67,6 +77,7 @@ async def create(
     trustee: Address | None = None,
     *,
     deployer: Address | None = None,
+    beyond_income: bool = False,
 ) -> Plan:
     """The registrar's next steps.
 
@@ -78,7 +89,7 @@ async def create(
     Without `sponsor` or `trustee`, those of the cluster are kept; a new cluster gets `sender`.
 
     Raises InvalidInput for terms that the contracts would refuse, and Conflict if the cluster has
-    another trustee or other terms.
+    another trustee or other terms, or if its forecast would not serve its loans.
     """
     wanted = _offering_in(cluster)
     appointment = f"Appoint {trustee or sender} as the trustee."
@@ -87,9 +98,14 @@ async def create(
     offered = await find_offered(platform, cluster, sponsor)
     release = await _release_of(platform, offered.vehicle.address if offered else None)
     is_available_only = await _chooses_available_only(platform, cluster, release)
-    terms = [f"{cluster.name} ({cluster.symbol}):", *_describe(cluster, release, is_available_only)]
+    terms = [
+        f"{cluster.name} ({cluster.symbol}):",
+        *_describe(platform, cluster, release, is_available_only),
+    ]
     if offered is None:
         wanted.sale.check(await platform.now())
+        if release.name not in OLDER_RELEASES:
+            terms += _compare_with_forecast(cluster, beyond_income)
         await clusters.require_registrable(platform, sender, cluster)
         issuer = await _find_unused_vehicle(platform, sponsor or sender, deployer or sender)
         if issuer is None:
@@ -144,7 +160,7 @@ async def finalize(
     heading = f"Terms of cluster {cluster_id} ({cluster.name}), which cannot be changed later:"
     release = await _release_of(platform, vehicle.address)
     is_available_only = await _chooses_available_only(platform, cluster, release)
-    terms = [heading, *_describe(cluster, release, is_available_only)]
+    terms = [heading, *_describe(platform, cluster, release, is_available_only)]
     text = "Fix these terms for good."
     structs = (wanted.charter.as_struct(), wanted.sale.as_struct())
     preparation, deployer = [], deployer or sender
@@ -263,11 +279,49 @@ async def _chooses_available_only(
     return await clusters.chooses_available_only(platform, cluster, has_old_vehicle=is_old)
 
 
-def _describe(cluster: ClusterFile, release: Release, is_available_only: bool) -> list[str]:
-    rule, risks = clusters.describe_cost_rule(is_available_only), risks_of(release.name)
-    told = [f"  {risk}" for risk in (*risks.holders, *risks.supplier)]
-    heading = f"With contract release {release.name}, subscribers and supplier are told:"
-    return [*_offering_in(cluster).describe(), *cluster.describe(), rule, heading, *told]
+def _describe(
+    platform: Platform, cluster: ClusterFile, release: Release, is_available_only: bool
+) -> list[str]:
+    offering = _as_released(_offering_in(cluster), release)
+    caps = offering.charter.max_tariff, offering.charter.max_contracted_rate
+    deadline, is_old = offering.sale.deliver_by, pays_lost_wallets(platform)
+    figures = Figures(offering.hardware_usd6, *caps, offering.loans, deadline, is_old)
+    promises = promises_of(release.name, figures)
+    rule = clusters.describe_cost_rule(is_available_only)
+    told = [f"  {term}" for term in (*promises.holders, *promises.supplier)]
+    return [
+        *offering.describe(),
+        *cluster.describe(),
+        rule,
+        "Subscribers and supplier are told:",
+        *told,
+    ]
+
+
+def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
+    """Warn if the fastest loans that the terms allow would have a DSCR below 1.2. Raises Conflict
+    instead if the forecast is the issuer's own, unless the signer takes that risk."""
+    due = sum(loan.max_payment_usd6 for loan in _offering_in(cluster).loans if not loan.is_spare)
+    first = cluster.outlook().cases[0].months[0]
+    earned = (
+        (first.income_usd6 - first.operator_usd6) * PERIOD_SECONDS // (MONTH_HOURS * EPOCH_SECONDS)
+    )
+    if earned * BPS >= due * _MIN_COVERAGE_BPS:
+        return []
+    text = (
+        f"the loans can need {dollars(due)} in 30 days, and the forecast leaves {dollars(earned)}"
+        " after running cost: less than 1.2 times as much. A default lets lenders sell the cluster"
+    )
+    if takes_risk or not cluster.forecast.is_stated:
+        return [f"Warning: {text}."]
+    advice = "Lower maxPrincipal, raise shortestTerm, or give the command --beyond-income"
+    raise Conflict(f"{text}. {advice}", value=due, limit=earned)
+
+
+def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:
+    """The terms without those that the release cannot fix."""
+    loans = tuple(replace(loan, payment_bps=ANY_PAYMENT_BPS) for loan in offering.loans)
+    return replace(offering, loans=loans) if release.name in OLDER_RELEASES else offering
 
 
 def _offering_in(cluster: ClusterFile) -> OfferingPlan:
@@ -332,7 +386,8 @@ async def _require_terms(
     loans = await read_loan_limits(vehicle)
     for address, limits in loans.items():
         await require_genuine_facility(platform, address, vehicle.address, cluster_id, limits)
-    if tuple(loans[address] for address in await vehicle.facilities()) != wanted.loans:
+    release = await _release_of(platform, vehicle.address)
+    if tuple(loans.values()) != _as_released(wanted, release).loans:
         different.append("loans")
     if bool(await platform.waterfall.pays_available_only(cluster_id)) != available_only:
         different.append("payAvailableOnly")
@@ -371,7 +426,8 @@ def _facility_creation(
     name: str,
     symbol: str,
 ) -> Step:
-    arguments = vehicle, cluster_id, loan.principal_usd6, loan.rate_bps, _system(platform)
+    payment = () if release.name in OLDER_RELEASES else (loan.payment_bps,)
+    arguments = vehicle, cluster_id, loan.principal_usd6, loan.rate_bps, *payment, _system(platform)
     text = f"Deploy “{name}”."
     return platform.creation("Facility", name, symbol, *arguments, text=text, release=release)
 

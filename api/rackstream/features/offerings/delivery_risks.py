@@ -30,12 +30,12 @@ def refund_warnings(offering: OfferingReading | None) -> list[str]:
 
 
 async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = True) -> list[str]:
-    """`refund_warnings` at the newest block, after the holders' risks if the signer `buys` shares
+    """`refund_warnings` at the newest block, after the promises if the signer `buys` shares
     or lends against them."""
     reading = OfferingReader(platform).read(ClusterId(cluster_id), "latest")
     offering = await unless_broken(reading, ClusterId(cluster_id))
-    risks = offering.risks.holders if offering and buys else ()
-    return [*map(str, risks), *refund_warnings(offering)]
+    promises = offering.promises.holders if offering and buys else ()
+    return [*map(str, promises), *refund_warnings(offering)]
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:

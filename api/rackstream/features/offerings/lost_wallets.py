@@ -1,7 +1,7 @@
 """Keeps money from a wallet that was recovered in another cluster.
 
 Such a wallet is blocked everywhere, and a thief may hold its key. Unless it is frozen in the paying
-cluster, it still gets income and sale proceeds, and before release 0.4.0 refunds and repayments.
+cluster, it still gets income. Older releases also pay it sale proceeds, refunds and repayments.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.platform import Platform
 from rackstream.errors import ContractReverted
 from rackstream.features.offerings.contract import Offering
+from rackstream.features.offerings.promises import OLDER_RELEASES
 from rackstream.types import Address
 
 
@@ -17,6 +18,12 @@ def refunds_lost_wallets(platform: Platform) -> bool:
     """Whether the deployment's Offering has this fault. The oldest records name no release."""
     record = platform.deployment.find(Offering.ABI)
     return record is not None and record.release in (None, "0.2.0", "0.3.0")
+
+
+def pays_lost_wallets(platform: Platform) -> bool:
+    """Whether the deployment's CapitalProceeds has this fault."""
+    record = platform.deployment.find("CapitalProceeds")
+    return record is not None and record.release in (None, *OLDER_RELEASES)
 
 
 async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> Step | None:

@@ -86,7 +86,7 @@ async def subscribe(
         terms=[
             *(str(term) for term in sheet.terms() if term.name in ("Outlook", "Lock-up")),
             *([sheet.own_lock_up(known)] if known else []),
-            *map(str, found.risks.holders),
+            *map(str, found.promises.holders),
             *([] if investor == sender else [for_another]),
         ],
         done_before=already if before and not in_all else None,

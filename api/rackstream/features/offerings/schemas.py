@@ -64,7 +64,7 @@ class OfferingAnswer(ListedOffering):
         description="Where this server has the file with that hash; null if it has none."
     )
     terms: list[OfferingTerm] = Field(description="All terms, in words. Show them to a subscriber.")
-    risks: dict[str, list[OfferingTerm]] = Field(description="Of holders, lenders and supplier.")
+    promises: dict[str, list[OfferingTerm]] = Field(description="To holders, lenders and supplier.")
     releasable_usd6: BigInteger = Field(description="Due to the payee and not paid yet.")
     hardware_price_usd6: BigInteger
     test_ends_with: int = Field(
@@ -96,7 +96,7 @@ def offering_answer(
         block=answer_block(block),
         prospectus_path=prospectus_path,
         terms=terms,
-        risks=reading.risks._asdict(),
+        promises=reading.promises._asdict(),
         hardware_price_usd6=reading.hardware.price_paid_usd6,
     )
 

@@ -45,7 +45,7 @@ def facts_table(offering: OfferingPage, terms: Sequence[Term]) -> Table:
         ("issued", f"{totals.issued_shares:,}"),
         ("GPUs accepted", f"{totals.accepted_gpus:,} of {totals.planned_gpus:,}"),
         ("Vehicle", totals.vehicle),
-        *(("for the supplier", risk.text) for risk in offering.reading.risks.supplier),
+        *(("for the supplier", str(term)) for term in offering.reading.promises.supplier),
     ):
         table.add_row(*row)
     return table

@@ -9,8 +9,8 @@
 | refund investors | the contract would pay enough to one of them |
 | freeze a lost wallet | it is a holder; before release 0.4.0, also a subscriber or a lender |
 
-While a change of the payee is pending, the hardware is not paid for: the contracts would pay the
-old payee. Before release 0.4.0 it is not tested either, since a passed test releases money at once.
+Before release 0.5.0, the hardware is not paid for while a change of the payee is pending. Before
+release 0.4.0 it is not tested either, since a passed test releases money at once.
 """
 
 from __future__ import annotations

@@ -22,11 +22,9 @@ _CLASSES: Final = ("retail", "professional", "institutional")
 
 _NO_EXTENSION: Final = "No lock-up can be extended once shares are issued."
 _VOTES: Final = (
-    "Holders can replace sponsor and operator. Costs above the caps and a later delivery need their"
-    " yes. For a sale, a refinancing or a new operator, 90 days of their silence count as yes."
-    " Other changes happen unless they object. Holders of 1 % can propose. Shares that are"
-    " delegated within 3 days vote, except those of sponsor, operator and related parties. A"
-    " majority decides, if 20 % of all shares vote for it or abstain."
+    "Holders can replace sponsor and operator. Holders of 1 % can propose. Shares that are"
+    " delegated within 3 days vote, except those of sponsor, operator and related parties. A yes is"
+    " more votes for than against, with 20 % of all shares for it or abstaining."
 )
 
 
@@ -57,7 +55,7 @@ class TermSheet:
     loans: Sequence[LoanLimits]
     now: int
     assurance: Assurance
-    risks: Sequence[Term]
+    promises: Sequence[Term]
     has_vote: bool = False
     pays_available_only: bool = False
     forecast: Forecast | None = None
@@ -115,7 +113,7 @@ class TermSheet:
                 if self.forecast
                 else []
             ),
-            *self.risks,
+            *self.promises,
         ]
 
     def _sale(self) -> Iterator[Term]:
@@ -186,10 +184,7 @@ class TermSheet:
     def _loans(self) -> Iterator[str]:
         for rank, loan in enumerate(self.loans, start=1):
             purpose = f", kept to refinance loan {rank - 1}" if loan.is_spare else ""
-            yield (
-                f"Loan {rank}{purpose}: at most {price(loan.principal_usd6)} at up to"
-                f" {percent(loan.rate_bps, BPS)} a year."
-            )
+            yield f"Loan {rank}{purpose}: {loan}."
         if self.loans:
             yield "Lenders are paid before holders, from income and from a sale of the hardware."
 

@@ -169,7 +169,7 @@ async def get_offers(
         total=len(book),
         next=after + limit if after + limit < len(book) else None,
         offers=[listed_offer(offer) for offer in book[after : after + limit]],
-        risks=offering.risks.holders if offering else (),
+        promises=offering.promises.holders if offering else (),
     )
     return answer(request, found)
 

@@ -39,7 +39,7 @@ class ShareOffersAnswer(Model):
     total: int = Field(description="Number of the cluster's open offers.")
     next: int | None = Field(description="`after` of the next page; null on the last one.")
     offers: list[ListedShareOffer]
-    risks: list[OfferingTerm] = Field(description="Show them to a buyer.")
+    promises: list[OfferingTerm] = Field(description="Show them to a buyer.")
 
 
 class ListedTrade(Model):

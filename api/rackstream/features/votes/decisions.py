@@ -17,12 +17,13 @@ from rackstream.domain.revenue.waterfall_replay import CostTerms
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ContractReverted
-from rackstream.features.clusters.governance import CallKind, governance_of
+from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import debts_of, divide_price
 from rackstream.features.offerings.contract import Offering, Vehicle
+from rackstream.features.offerings.reader.pending_calls import WITHOUT_HOLDERS
 from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, utc
 from rackstream.types import BPS, Address, ClusterId, Epoch
 
@@ -41,7 +42,7 @@ _ALONE: Final[Mapping[CallKind | None, str]] = {
         "This takes 14 days after the vote, unless the trustee or the lenders’ agent objects."
     ),
 }
-"""The calls that holders can decide without the offices."""
+"""The calls that holders can decide without the offices, with the rules of release 0.4.0."""
 
 _PASSED_IN_SILENCE: Final = frozenset(
     {CallKind.WIND_UP, CallKind.REFINANCE, CallKind.DECLARE_RELATED, CallKind.APPOINT_OPERATOR}
@@ -109,7 +110,9 @@ class DecisionReader:
             refusal = "The Vehicle refuses this call, so the proposal cannot be executed."
             return Decision(title, words.details, call, rule=refusal)
         effect = await self._effect(call, kind, debts)
-        if agrees:
+        if await keeps_promises(self.vehicle):
+            rule = _rule_of(kind, agrees)
+        elif agrees:
             rule = _ALONE.get(kind, "The trustee must agree too, and other offices have a say.")
             if kind in _PASSED_IN_SILENCE:
                 rule += f" {_NO_IS_SILENCE}"
@@ -125,7 +128,11 @@ class DecisionReader:
             return await self._of_spec(cluster_spec(spec[2]))
         if sale := call.arguments("Vehicle", "windUp"):
             division = await self._of_sale(sale[1])
-            return f"{_AUCTION} {division}" if kind is CallKind.WIND_UP else division
+            if (governance := await governance_of(self.vehicle)) is None:
+                return division
+            floor = await governance.auction.floor_usd6(block=self.block.number)
+            limit = f" Nothing is sold below {dollars(floor)} today." if floor else ""
+            return f"{_AUCTION}{limit} {division}"
         if loan := call.arguments("Facility", "open"):
             principal, rate_bps, _, _, payee, _ = loan[0]
             return await self._of_loan(principal, rate_bps, payee, debts)
@@ -216,6 +223,20 @@ class DecisionReader:
         supply = await share.read("totalSupply", block=self.block.number)
         each = usd6 * UNIT // supply if supply else 0
         return f"{dollars(each, decimals=2 if each >= UNIT or not each else 4)} a share"
+
+
+def _rule_of(kind: CallKind | None, agrees: bool) -> str:
+    """Who else decides a call of a Vehicle that keeps the promises."""
+    if not agrees:
+        return "This withdraws an earlier yes, and has no other effect."
+    if kind in _ALONE:
+        return _ALONE[CallKind.REPLACE_SPONSOR]
+    if kind in WITHOUT_HOLDERS:
+        return "Sponsor and trustee decide this, whatever the holders say."
+    others = (
+        "Sponsor, trustee and lenders" if kind is CallKind.CHANGE_DEAL else "Sponsor and trustee"
+    )
+    return f"{others} decide too. Without the holders’ yes, it cannot happen."
 
 
 def _max_yearly_cost_up(spec: ClusterSpec) -> int:

@@ -51,7 +51,7 @@ def describe_state(proposal: Proposal) -> str:
         case ProposalState.DEFEATED:
             is_rejected = proposal.votes_against >= max(proposal.votes_for, 1)
             verdict = "Rejected." if is_rejected else "Failed: it missed the quorum."
-            return f"{verdict} A failed proposal changes nothing, and is not an objection."
+            return f"{verdict} A failed proposal changes nothing."
         case ProposalState.CANCELED:
             return "Withdrawn by its proposer."
         case ProposalState.EXPIRED:

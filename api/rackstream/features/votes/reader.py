@@ -130,10 +130,12 @@ class Votes:
     calls: Sequence[PendingCall]
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
-        """The objections that no open proposal asks for yet."""
+        """The objections that no open proposal asks for yet. Only release 0.4.0 needs any."""
         decisions = [each for one in self.proposals if one.is_open for each in one.decisions]
         proposed = {each.call.id for each in decisions if each.call and each.objects}
-        for call in (call for call in self.calls if call.id not in proposed):
+        for call in self.calls:
+            if call.keeps_promises or call.id in proposed:
+                continue
             said = call.consents.get(Office.HOLDERS)
             if said and not said.agreed and said.lapses_at - now <= _REMINDER_SECONDS:
                 yield DueObjection(self.seat.cluster_id, call, said.lapses_at)

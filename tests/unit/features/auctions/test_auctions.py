@@ -37,22 +37,22 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     terminal, enforced, life, keep, get, relayer, holder
 ):
     coin = life.system.stablecoin
-    life.give_usd(holder, 150_000 * USD)
-    assert "minimum is $51,000" in terminal.refused("auction bid 1 --amount 50999", holder)
-    terminal.ok("auction bid 1 --amount 60000", holder)
-    assert "already lead" in terminal.ok("auction bid 1 --amount 60000", holder)
-    assert "--again" in terminal.refused("auction bid 1 --amount 150000", holder)
-    terminal.ok("auction bid 1 --amount 150000 --again", holder)
+    life.give_usd(holder, 250_000 * USD)
+    assert "minimum is $216,3" in terminal.refused("auction bid 1 --amount 216000", holder)
+    terminal.ok("auction bid 1 --amount 220000", holder)
+    assert "already lead" in terminal.ok("auction bid 1 --amount 220000", holder)
+    assert "--again" in terminal.refused("auction bid 1 --amount 250000", holder)
+    terminal.ok("auction bid 1 --amount 250000 --again", holder)
     assert coin.balanceOf(holder) == 0
     assert "cannot be closed yet" in terminal.refused("auction close 1")
     sent, warnings = keep(AuctionTasks)
     assert sent == []
-    assert "$150,000.00 is bid" in warnings
+    assert "$250,000.00 is bid" in warnings
     page, answer = get("/cluster/1/auction", "/v1/clusters/1/auction")
     answer = answer.json()
     for buying in get("/cluster/1", "/cluster/1/market"):
         assert "This cluster is being auctioned" in buying.text
-    assert "at least $153,000.00" in text_of(page.text)
+    assert "at least $255,000.00" in text_of(page.text)
     assert answer["refundableUsd6"] == {relayer.address: str(50_000 * USD)}
 
     book, cure = (int(answer["appraisal"][name]) for name in ("bookUsd6", "cureUsd6"))
@@ -61,19 +61,27 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert f"Curing the default costs {dollars(cure)}" in text_of(page.text)
 
     days_later(30)
-    sent, warnings = keep(AuctionTasks)
-    assert (sent, keep.metric("auction_held")) == ([], 1)
-    assert "does not close this auction: the bid is below $212," in warnings
-    assert "the bid is below $212," in terminal.run("auction close 1 --dry-run").stderr
-    assert keep(partial(AuctionTasks, closes_any=True))[0] == ["close-auction"]
+    assert keep(AuctionTasks)[0] == ["close-auction"]
     assert keep(AuctionTasks) == (["return-bid"], "")
 
     sold = terminal.json("auction view 1")
     assert sold["stage"] == "sold"
-    assert sum(map(int, sold["division"].values())) == 150_000 * USD
+    assert sum(map(int, sold["division"].values())) == 250_000 * USD
     assert int(sold["division"]["lendersUsd6"]) == enforced.facility.loan().repaidUsd6
     assert coin.balanceOf(relayer) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
+
+
+def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(
+    terminal, enforced, keep, get
+):
+    floor = int(terminal.json("auction view 1")["appraisal"]["fairUsd6"])
+    assert f"The floor is {dollars(floor)}" in text_of(get("/cluster/1/auction")[0].text)
+    days_later(30)
+
+    assert terminal.json("auction view 1")["stage"] == "failed"
+    assert keep(AuctionTasks)[0] == ["expire-auction"]
+    assert int(terminal.json("auction view 1")["appraisal"]["fairUsd6"]) == floor - floor // 4
 
 
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(

@@ -22,7 +22,7 @@ from tests.unit.statement.test_loans import paid_to
 
 # ruff: noqa: F811
 
-PRICE = 150_000 * USD
+PRICE = 220_000 * USD
 
 
 def financing(life, deployment, change=lambda log: [log]):
@@ -65,6 +65,7 @@ def test_audit__cluster_sold_by_auction__divides_the_price_as_the_contracts(
     assert values["buyer"] == holder.address
     assert values["loan 1"] == owned.facility.loan().repaidUsd6 > 0
     assert values["operator"] > 0
+    assert values["floor"] == PRICE
     assert values["loan 1"] + values["operator"] + values["holders"] == PRICE
 
     proceeds = contract_abi("CapitalProceeds").events["ProceedsReceived"].topic
@@ -101,7 +102,7 @@ def test_audit__loan_refinanced__the_new_loan_reached_the_old_one(
     terms = (PRINCIPAL, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
     data = spare.open.encode_input(terms, TABLE)
     owned.consent(spare, data)
-    days_later(90)  # The holders stay silent.
+    owned.raised.holders_answer(spare, data)
     vehicle.act(spare, data, sender=holder)
     life.give_usd(holder, 2 * PRINCIPAL)
     for facility in (spare, old):

@@ -27,11 +27,11 @@ def date(second):
 
 
 @pytest.fixture
-def terms(newcomer, relayer):
+def terms(newcomer):
     """Options of `loan propose`."""
     return (
         f"--principal 100000 --rate-bps {RATE_BPS} --periods 36 --payee {newcomer}"
-        f" --agent {relayer} --lend-until {date(chain.pending_timestamp + 10 * DAY)}"
+        f" --lend-until {date(chain.pending_timestamp + 10 * DAY)}"
     )
 
 
@@ -70,13 +70,6 @@ def test_propose__terms_beyond_what_buyers_were_promised__are_refused_with_the_l
         assert re.search(message, terminal.refused(f"loan propose 1 {terms} {change}", issuer))
 
 
-def test_propose__agent_cannot_lend__needs_the_flag(terminal, terms, issuer, customer, newcomer):
-    line = f"loan propose 1 {terms} --dry-run --agent"
-    for agent in (customer, newcomer):
-        assert "--outside-agent" in terminal.refused(f"{line} {agent}", issuer)
-    terminal.ok(f"{line} {customer} --outside-agent", issuer)
-
-
 def test_propose__income_cannot_serve_the_loan__needs_the_flag(
     terminal, borrowing, terms, issuer, customer
 ):
@@ -101,8 +94,9 @@ def test_object__by_the_sponsor__the_call_waits_for_it(
     assert f"Name {customer} as sponsor" in said.stderr
     (call,) = ids_in(said.stdout)
 
-    assert "waits for the sponsor" in terminal.ok(f"consent object 1 {call}", issuer)
+    assert "and the sponsor" in terminal.ok(f"consent object 1 {call}", issuer)
 
+    holders_answer(terminal, borrowing)
     terminal.ok(f"consent approve 1 {call}", issuer)
     terminal.ok(f"consent execute 1 {call}", customer)
     assert borrowing.raised.vehicle.sponsor() == customer
@@ -119,7 +113,7 @@ def test_request__every_change__is_shown_in_words_and_executed(
         said = terminal.run(f"consent request 1 {option} {value}", trustee)
         (call,) = ids_in(said.stdout)
         terminal.ok(f"consent approve 1 {call}", issuer)
-        if option in ("--operator", "--deliver-by"):
+        if not option.startswith("--dismiss"):
             assert "waits for the holders" in terminal.refused(f"consent execute 1 {call}", issuer)
             holders_answer(terminal, borrowing)
         if option == "--payee":
@@ -148,22 +142,11 @@ def test_request__no_change_or_two__is_refused(terminal, trustee, options):
     assert "exactly one of --sponsor" in terminal.refused(f"consent request 1 {options}", trustee)
 
 
-def test_request__new_payee_while_a_loan_is_open__lending_waits_and_then_pays_it(
-    terminal, opened, issuer, trustee, customer
+def test_approve__agreed_before__does_not_restart_the_notice(
+    terminal, borrowing, issuer, trustee, customer
 ):
-    (change,) = ids_in(terminal.ok(f"consent request 1 --payee {customer}", trustee))
-    terminal.ok(f"consent approve 1 {change}", issuer)
-
-    opened.scenario.give_usd(opened.lender, PRINCIPAL)
-    refusal = terminal.refused("loan fund 1 --amount 100000", opened.lender)
-    assert "while the supplier is being replaced" in refusal
-    pass_days(14)
-    terminal.ok(f"consent execute 1 {change}", customer)
-    assert opened.facility.loan().terms.payee == customer
-
-
-def test_approve__agreed_before__does_not_restart_the_notice(terminal, issuer, trustee, customer):
     (call,) = ids_in(terminal.ok(f"consent request 1 --payee {customer}", trustee))
+    holders_answer(terminal, borrowing)
     ends = terminal.ok(f"consent approve 1 {call}", issuer).partition("waits until ")[2]
     pass_days(3)
 
@@ -173,9 +156,9 @@ def test_approve__agreed_before__does_not_restart_the_notice(terminal, issuer, t
 
 
 def test_approve__trustee_signs_elsewhere__gets_a_batch_that_gives_its_consent(
-    terminal, issuer, trustee, customer, tmp_path
+    terminal, issuer, trustee, operator, tmp_path
 ):
-    (call,) = ids_in(terminal.ok(f"consent request 1 --sponsor {customer}", issuer))
+    (call,) = ids_in(terminal.ok(f"consent request 1 --dismiss-operator {operator}", issuer))
     batch = tmp_path / "batch.json"
 
     terminal.ok(f"consent approve 1 {call} --from {trustee} --safe-batch {batch}")
@@ -210,9 +193,7 @@ def test_wind_up__offices_and_holders_agree__opens_an_auction(
     said = terminal.run(f"{sale} 150000", trustee)
     assert "first bid of an auction" in said.stderr
     (call,) = ids_in(said.stdout)
-    terminal.ok(f"consent approve 1 {call}", lent.lender)
-    said = terminal.ok(f"consent approve 1 {call}", issuer)
-    assert "waits for the holders, or without an answer until" in said
+    assert terminal.ok(f"consent approve 1 {call}", issuer).endswith("waits for the holders\n")
     holders_answer(terminal, lent, agreed=False)
     assert terminal.json("consent list 1")["waitingCalls"][0]["readyAt"] is None
     assert "the holders objected" in terminal.ok("consent list 1")

@@ -69,7 +69,7 @@ def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened
     assert "up to $100,000.00 at 12.00 % interest a year; $0.00 is lent" in shown
     assert "repaid over 12 periods of 30 days" in shown
     assert "largest payment if all is lent: $8,8" in shown
-    assert f"{opened.lender} acts for the lenders, and has no stake in this loan" in shown
+    assert "the largest lender acts for the lenders" in shown
     assert "The borrower names your agent" in shown
     assert "already lent" not in result.stdout
     assert coin.balanceOf(supplier) - before == PRINCIPAL

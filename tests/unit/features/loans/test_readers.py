@@ -171,12 +171,13 @@ async def test_pending_calls__one_office_agreed__names_who_is_missing(client, bo
     assert await pending() == []
     borrowing.consent(raised.offering, data, raised.sponsor)
     (call,) = await pending()
-    assert (call.waits_for, call.ready_at) == ((Office.TRUSTEE,), None)
+    assert (call.waits_for, call.ready_at) == ((Office.TRUSTEE, Office.HOLDERS), None)
     assert (call.target, call.data) == (raised.offering.address, bytes(data))
 
     borrowing.consent(raised.offering, data, borrowing.scenario.trustee)
+    raised.holders_answer(raised.offering, data)
     (call,) = await pending()
-    given_at = call.consents[Office.TRUSTEE].given_at
+    given_at = call.consents[Office.HOLDERS].given_at
     assert (call.waits_for, call.ready_at) == ((), given_at + 14 * DAY)
 
     borrowing.consent(raised.offering, data, raised.sponsor, agreed=False)

@@ -15,7 +15,6 @@ from rackstream.formatting import utc
 from tests.support.oracle import Figures, ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.raising import DAY
 from tests.support.scenario import EPOCH_SECONDS, USD, travel_to, travel_to_epoch
-from tests.support.system import instance
 
 pytestmark = pytest.mark.usefixtures("offered")
 
@@ -223,19 +222,6 @@ def test_pay_supplier__sold_installed_and_tested__pays_half_and_half(
     assert last["acceptedGpus"] == 8
     assert system.stablecoin.balanceOf(sale.payee) == 90_000 * USD
     assert system.offering.totalsOf(1).escrowUsd6 == 0
-
-
-def test_pay_supplier__payee_is_being_replaced__needs_the_flag(
-    sold, record, terminal, sale, issuer, trustee, customer
-):
-    offering = record.system().offering
-    vehicle = instance("Vehicle", offering.totalsOf(1).vehicle)
-    change = offering.changePayee.encode_input(1, customer)
-    for office in (issuer, trustee):
-        vehicle.consent(offering, change, True, sender=office)
-
-    assert f"being replaced by {customer.address}" in terminal.refused("offering pay-supplier 1")
-    assert f"paid to {sale.payee}" in terminal.ok("offering pay-supplier 1 --pay-old-payee")
 
 
 def test_return_funds__repeated__reaches_the_investor_once(

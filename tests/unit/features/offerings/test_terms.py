@@ -33,7 +33,7 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
     for term in terms:
         assert f"{term['name']} {term['text']}" in page[: page.rindex("Subscribe")]
         assert asked.stderr.count(f"{term['name']}: {term['text']}") == 1
-    assert "even if you vote no" in wallet.json()["text"]
+    assert "only after the holders’ yes" in wallet.json()["text"]
     texts = {term["name"]: term["text"] for term in terms}
     for name, words in (
         ("Lock-up", "Retail investors cannot sell or transfer before 2031-01-01"),
@@ -41,7 +41,7 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
         ("Holding limits", "408"),
         ("Loans", "Loan 2: at most $50,000.00"),
         ("Running cost", "The trustee alone can raise it to $0.10 a kWh"),
-        ("Sale", "even if you vote no"),
+        ("4. Loans stay as offered", "need at most $5,165.00 in 30 days"),
         ("Escrow", "50.00 % of your money leaves the escrow"),
     ):
         assert words in texts[name]

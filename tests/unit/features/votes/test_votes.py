@@ -89,36 +89,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     assert "$99.99 a share" in sold["effect"]
 
 
-def test_sale__proposed__holders_are_asked_to_object_and_to_renew_that(
-    terminal, owned, get, keep, trustee, holder, customer
-):
-    sale = terminal.ok(f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee)
-    command = f"vote propose 1 --object {ids_in(sale)[0]}"
-    page, portfolio = get("/cluster/1/votes", f"/portfolio/{holder}")
-    assert '<button class="button">Object to this sale</button>' in page.text
-    assert "Only an objection stops it" in portfolio.text
-    assert command in terminal.ok(f"vote waiting {holder}")
-    assert "No vote waits" in terminal.ok(f"vote waiting {customer}")
-
-    (call,) = terminal.json("consent list 1")["waitingCalls"]
-    owned.raised.holders_answer(call["target"], call["data"], False)
-    *_, objection = terminal.json("consent list 1")["waitingCalls"][0]["consents"]
-    lapses_at = objection["givenAt"] + owned.raised.vehicle.CONSENT_SECONDS()
-    assert objection["lapsesAt"] == lapses_at
-    assert f"until {utc(lapses_at)}" in terminal.ok("consent list 1")
-    days_later(89)
-    assert (keep(VoteTasks), keep.metric("objections_due")) == (([], ""), 0)
-
-    days_later(1)
-    assert f"lapses on {utc(lapses_at)}" in keep(VoteTasks)[1]
-    assert keep.metric("objections_due") == 1
-    (due,) = get(f"/v1/portfolio/{holder}/votes")[0].json()["objections"]
-    assert (due["callId"], due["lapsesAt"]) == (call["id"], lapses_at)
-    terminal.ok(command, holder)
-    assert terminal.json(f"vote waiting {holder}")["objections"] == []
-
-
-def test_risks__buyer_and_lender__see_the_same_sentences_everywhere(
+def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     terminal, get, life, holder, other_holder
 ):
     life.give_usd(other_holder, 100 * 10**6)
@@ -129,38 +100,52 @@ def test_risks__buyer_and_lender__see_the_same_sentences_everywhere(
         f"/portfolio/{other_holder}/post-offer?clusters=1&side=buy&shares=1&price=100",
         *(f"/cluster/1/{page}" for page in ("market", "loans", "offering")),
     )
-    risks = offering.json()["risks"]
+    promises = offering.json()["promises"]
 
-    assert "even if you vote no" in risks["holders"][0]["text"]
-    assert (offers.json()["risks"], loans.json()["risks"]) == (risks["holders"], risks["lenders"])
+    assert "only after the holders’ yes" in promises["holders"][0]["text"]
+    assert "starts at $225,000.00" in promises["holders"][1]["text"]
+    assert (offers.json()["promises"], loans.json()["promises"]) == (
+        promises["holders"],
+        promises["lenders"],
+    )
     for party, page in zip(("holders", "lenders", "supplier"), pages, strict=True):
-        assert all(risk["text"] in text_of(page.text) for risk in risks[party])
-    assert all(risk["text"] in bid.json()["text"] for risk in risks["holders"])
+        assert all(term["text"] in text_of(page.text) for term in promises[party])
+    assert all(term["text"] in bid.json()["text"] for term in promises["holders"])
     sell = terminal.run("trade sell 1 --shares 1 --price 100", holder)
-    assert "vote no" not in sell.stderr
+    assert "holders’ yes" not in sell.stderr
     (offer,) = terminal.json("trade list 1")["offers"]
     take = terminal.run(f"trade take {offer['offerId']} --dry-run", other_holder)
-    assert "even if you vote no" in take.stderr
+    assert "only after the holders’ yes" in take.stderr
 
 
-def test_fund__part_of_a_loan_in_default__needs_the_flag(terminal, owned, life, holder):
+def test_sale__proposed__waits_for_a_yes_and_asks_for_no_objection(
+    terminal, keep, trustee, holder, customer
+):
+    said = terminal.run(
+        f"consent wind-up 1 --payer {customer} --document s --price 150000", trustee
+    )
+
+    assert "unless a bid reaches the floor, $224,9" in said.stderr
+    assert said.stdout.endswith("waits for the holders\n")
+    assert terminal.json(f"vote waiting {holder}")["objections"] == []
+    assert keep(VoteTasks) == ([], "")
+
+
+def test_fund__part_of_a_loan_in_default__is_refused(terminal, owned, life, holder):
     vehicle, old = owned.raised.vehicle, owned.facility
     spare = instance("Facility", vehicle.facilities()[1])
-    terms = (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder)
-    data = spare.open.encode_input(terms, [5_000, 0])
+    data = spare.open.encode_input(
+        (10**11, 600, int(chain.pending_timestamp) + 200 * DAY, 60 * DAY, old, holder), [5_000, 0]
+    )
     owned.consent(spare, data)
-    days_later(90)
+    owned.raised.holders_answer(spare, data)
     vehicle.act(spare, data, sender=holder)
+    days_later(90)
     life.give_usd(holder, 10**11)
-    line = "loan fund 1 --loan 2 --dry-run --amount"
 
-    assert "--part-refinancing" in terminal.refused(f"{line} 36500", holder)
-    terminal.ok(f"{line} 36500 --part-refinancing", holder)
-    life.give_usd(holder, 10**10)
-    life.system.stablecoin.approve(old, 10**10, sender=holder)
-    old.repay(5 * 10**9, sender=holder)
-    assert old.isInDefault()
-    terminal.ok(f"{line} {old.debtUsd6() // 10**6}", holder)
+    refusal = terminal.refused("loan fund 1 --loan 2 --amount 36500 --part-refinancing", holder)
+
+    assert "in full or not at all" in refusal
 
 
 def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns(
@@ -191,25 +176,13 @@ def test_page__misleading_text_and_related_delegation__shows_the_calls_and_warns
     assert shape_of(due) == shape_of(EXAMPLES["/v1/portfolio/{address}/votes"])
 
 
-def test_refinance__outside_agent_or_higher_payments__needs_the_flag(
-    terminal, owned, issuer, holder, customer
-):
-    until = utc(int(chain.pending_timestamp) + 30 * DAY)[:10]
-    line = f"loan refinance 1 --dry-run --rate-bps 600 --lend-until {until} --periods"
-
-    assert "--outside-agent" in terminal.refused(f"{line} 24 --agent {customer}", issuer)
-    assert "--beyond-income" in terminal.refused(f"{line} 1 --agent {holder}", issuer)
-    terminal.ok(f"{line} 1 --agent {customer} --outside-agent --beyond-income", issuer)
-    assert "loans would need" in terminal.run(f"{line} 24 --agent {holder}", issuer).stderr
-
-
 def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     terminal, record, get, owned, life, issuer, trustee, holder
 ):
-    terms = f"--rate-bps 600 --periods 24 --agent {holder} --lend-until"
+    terms = "--rate-bps 600 --periods 24 --lend-until"
     line = f"loan refinance 1 {terms} {utc(int(chain.pending_timestamp) + 30 * DAY)[:10]}"
     assert "--without-refinancing" in terminal.refused(f"{line} --repayment end", issuer)
-    form = f"clusters=1&rank=1&rate=6&periods=24&days=30&agent={holder}"
+    form = "clusters=1&rank=1&rate=6&periods=24&days=30"
     page, step = get("/cluster/1/loans", f"/portfolio/{issuer}/refinance?{form}")
     assert 'data-sign="refinance"' in page.text
     assert "Refinance loan 1" in step.json()["text"]
@@ -219,7 +192,7 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     console = InvestorConsole(record.directory, output).verbs()
     console["propose"](1, holder, agree=call)
     said = output.file.getvalue()
-    assert "Voting against does not stop this" in said
+    assert "Without the holders’ yes, it cannot happen" in said
     assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in said
     assert "$6,000.00 a year, instead of $12,000.00: $4.00 a share less" in said
 
@@ -230,9 +203,9 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     terminal.ok(f"consent execute 1 {call}")
     owned.earn(holder, 30_000 * 10**6)
     debt = owned.facility.debtUsd6()
-    life.give_usd(holder, debt + 10**6)
+    life.give_usd(holder, debt + 100 * 10**6)
     assert "Warning: loan 1 is still owed $" in terminal.ok("loan view 1")
-    terminal.ok(f"loan fund 1 --loan 2 --amount {debt / 10**6:.6f}", holder)
+    terminal.ok(f"loan fund 1 --loan 2 --amount {debt // 10**6 + 100}", holder)
 
     assert "Warning" not in terminal.ok("loan view 1")
     assert owned.facility.debtUsd6() == 0

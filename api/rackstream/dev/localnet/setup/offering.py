@@ -164,7 +164,9 @@ def _plan(cluster: ClusterFile, closes_at: int, deliver_by: int) -> OfferingPlan
         locked_until=(0, 0, 0),
         excluded_countries=(_EXCLUDED_COUNTRY,),
     )
-    loan = LoanLimits(local_financing.loan_usd6(hardware_usd6), local_financing.RATE_BPS)
+    loan = LoanLimits.over(
+        local_financing.loan_usd6(hardware_usd6), local_financing.RATE_BPS, local_financing.PERIODS
+    )
     return OfferingPlan(terms, charter, (loan,), hardware_usd6)
 
 

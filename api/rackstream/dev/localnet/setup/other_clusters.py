@@ -187,4 +187,4 @@ def _plan(hardware_usd6: int, now: int) -> OfferingPlan:
         locked_until=(today + 730, today + 365, today + 365),
         excluded_countries=(),
     )
-    return OfferingPlan(sale, charter, (LoanLimits(168_000 * USD, 1_100),), hardware_usd6)
+    return OfferingPlan(sale, charter, (LoanLimits.over(168_000 * USD, 1_100, 36),), hardware_usd6)

@@ -80,7 +80,11 @@ async def view(run: Run, cluster_id: int) -> None:
     is_flag=True,
     help="Lend although a change beyond the charter, such as a higher cost, is scheduled.",
 )
-@click.option("--part-refinancing", is_flag=True, help="Refinance a part of a loan in default.")
+@click.option(
+    "--part-refinancing",
+    is_flag=True,
+    help="Before contract release 0.5.0: refinance a part of a loan in default.",
+)
 async def fund(
     run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None, **risks: Any
 ) -> None:
@@ -162,7 +166,9 @@ def _term_options(function: Function) -> Function:
             help="How late a payment may be before the loan is in default.",
         ),
         click.option(
-            "--agent", type=Wallet(), required=True, help="The account that acts for lenders."
+            "--agent",
+            type=Wallet(),
+            help="Before contract release 0.5.0: who acts for lenders.",
         ),
         click.option(
             "--without-refinancing",
@@ -196,8 +202,8 @@ async def propose(
 ) -> None:
     """Propose the terms of a loan, and agree to them.
 
-    The other offices agree with `consent approve`; all but the trustee can also stay silent for 90
-    days. `consent execute` then opens the loan. The first deposit makes the terms final.
+    The other of sponsor and trustee agrees with `consent approve`; the sponsor can also stay silent
+    for 90 days. `consent execute` then opens the loan. The first deposit makes the terms final.
     """
     from rackstream.features.loans.plans.borrowing import WantedLoan, opening
 
@@ -220,8 +226,8 @@ async def propose(
 async def refinance(run: Run, cluster_id: int, rank: int | None, **terms: Any) -> None:
     """Propose a new loan whose deposits repay an old one, and agree to it.
 
-    It needs the spare facility that the offering declared. The trustee must agree. Sponsor and
-    holders agree too, or stay silent for 90 days; the old lenders have no say. `consent execute`
+    It needs the spare facility that the offering declared. Sponsor and trustee agree, and
+    the holders say yes by vote; the old lenders have no say. `consent execute`
     then opens it for `loan fund`.
     """
     from rackstream.features.loans.plans.borrowing import refinancing

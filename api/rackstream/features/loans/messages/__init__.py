@@ -99,6 +99,7 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NoGpuSet": (
         "The GPUs’ serial numbers are not registered for the cluster’s first hour, epoch {epoch}."
     ),
+    "Vehicle_ReportsBehind": "Reports are a week behind: the next change is possible at {readyAt}.",
     "Vehicle_NotRoutine": (
         "This change needs the consent of the offices, and the holders’ vote if they have one. The"
         " trustee alone can change only the GPUs, the documents, the energy price and the running"
@@ -149,9 +150,10 @@ REVERTS: Final[Reverts] = {
     ),
     "Facility_NotRecovered": "No other wallet has replaced {account}.",
     "Facility_NotTheAgent": (
-        "{account} cannot replace the agent {agent}. Only the agent can, or, after lending has"
-        " ended, a lender with more than half of the vault shares."
+        "{account} cannot replace the agent {agent}. Since contract release 0.5.0 the agent is the"
+        " largest lender. Before, the agent or a lender of more than half can replace it."
     ),
+    "Facility_OwedBehind": "A cash sweep would leave the later loan {facility} without income.",
     "ERC4626ExceededMaxDeposit": "{receiver} can lend at most {max:usd}, not {assets:usd}.",
     "ERC4626ExceededMaxMint": (
         "{receiver} can buy at most {max:shares} vault shares, not {shares:shares}."

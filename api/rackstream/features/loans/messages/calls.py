@@ -12,6 +12,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import cluster_spec
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService
 from rackstream.domain.signing.codec import to_hex
@@ -29,6 +30,7 @@ BLOCKING_MAX_HOLDING: Final = 1
 """With this `maxHolding` nobody can receive a loan's vault shares, so nobody can deposit."""
 
 _LOAN_PAYEE: Final = "The money goes to"
+_AGENT, _LARGEST = "The lenders’ agent is", "the largest lender"
 
 _PROCEEDS: Final = ("the sale", "the insurance money", "the proceeds")
 
@@ -73,7 +75,8 @@ def describe_call(
     if (payee := dict(found.details).get(_LOAN_PAYEE, "")) in debts:
         rank = list(debts).index(Address(payee)) + 1
         found = replace(found, title=f"Refinance loan {rank}. {found.title}")
-    return replace(found, details=(("Rank", _rank(target, debts)), *found.details))
+    place = _rank(target, debts, (_AGENT, _LARGEST) not in found.details)
+    return replace(found, details=(("Rank", place), *found.details))
 
 
 def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
@@ -95,7 +98,7 @@ def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
     return f"Change who may lend to loan {rank} and hold its vault shares"
 
 
-def _rank(facility: str, debts: Mapping[Address, int]) -> str:
+def _rank(facility: str, debts: Mapping[Address, int], names_agent: bool) -> str:
     """Describe a loan's rank among the cluster's other loans."""
     rank = list(debts).index(Address(facility)) + 1
     owed = [(number, debt) for number, debt in enumerate(debts.values(), start=1) if debt]
@@ -105,7 +108,7 @@ def _rank(facility: str, debts: Mapping[Address, int]) -> str:
     text = f"loan {rank} of {len(debts)}"
     if later:
         text += f", repaid before {' and '.join(later)}"
-        if owed[0][0] > rank:
+        if names_agent and owed[0][0] > rank:
             text += ". Its agent becomes the lenders’ lead agent"
     return text
 
@@ -169,7 +172,7 @@ def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | No
             ("Lenders can lend until", utc(lend_until)),
             ("In default after", f"{grace // SECONDS_A_DAY} days"),
             (_LOAN_PAYEE, payee),
-            ("The lenders’ agent is", agent),
+            (_AGENT, _LARGEST if agent == ZERO_ADDRESS else agent),
         ),
     )
 

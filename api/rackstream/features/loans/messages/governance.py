@@ -43,8 +43,8 @@ REVERTS: Final[Reverts] = {
         " a quarter of it, 90 days after the grace period."
     ),
     "Auction_LendersUnpaid": (
-        "The price leaves {debtUsd6} of the loan {facility} unpaid. Only a cluster in default can"
-        " be sold for less than it owes."
+        "The price leaves {debtUsd6} of the loan {facility} unpaid. A cluster is sold for less"
+        " than it owes only if lenders enforce a default."
     ),
     "Auction_NotAttested": "{bidder} is not admitted as an investor, so it cannot bid.",
     "Auction_BidTooLow": "The bid is {bidUsd6}; the minimum is {minimumUsd6}.",

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from rackstream.chain.contracts import DecodedEvent
+from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.domain.revenue.debt_service import DebtService, Instalment
 from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
@@ -30,6 +30,7 @@ LIMITS: Final = {
     LendingLimit.AUCTION_RUNNING: "Nobody can lend while the cluster is being sold.",
     LendingLimit.PAYEE_CHANGING: "Nobody can lend while the supplier is being replaced.",
     LendingLimit.REFINANCED_DEBT: "That repays the loan that is refinanced.",
+    LendingLimit.SWEPT_AHEAD: "Nobody can lend while a loan ahead of this one sweeps all cash.",
 }
 """A sentence for each rule that can limit lending."""
 
@@ -106,6 +107,8 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
 
 
 def describe_agent(loan: LoanReading) -> str:
+    if loan.state.terms.agent == ZERO_ADDRESS:
+        return "the largest lender acts for the lenders, unless its wallet is lost"
     stake = f"is owed {dollars(loan.agent_stake_usd6)} of {dollars(loan.debt_usd6)}"
     stake = stake if loan.agent_stake_usd6 else "has no stake in this loan"
     return f"{loan.state.terms.agent} acts for the lenders, and {stake}"

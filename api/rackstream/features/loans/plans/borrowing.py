@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService, interest_up
-from rackstream.domain.revenue.repayment_tables import REPAYMENTS
+from rackstream.domain.revenue.repayment_tables import REPAYMENTS, max_payment_bps
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import Conflict, Incoherent
-from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.loans import LoanReader
@@ -45,7 +46,7 @@ class WantedLoan:
     lend_until: int
     grace_days: int
     payee: Address
-    agent: Address
+    agent: Address | None = None
 
 
 async def opening(
@@ -68,24 +69,22 @@ async def opening(
     """
     vehicle = await vehicle_of(platform, cluster_id)
     facility = await facility_of(vehicle, rank)
-    call = await _open(platform, vehicle, facility, loan, without_refinancing)
+    call = await _open(platform, vehicle, facility, loan, without_refinancing, outside_agent)
     if await governance_of(vehicle) is None:
         if not before_acceptance:
             await _require_accepted(vehicle)
         return call
-    if not outside_agent:
-        await _require_lending_agent(platform, loan)
     notes = await _compare_with_income(platform, ClusterId(cluster_id), loan, beyond_income)
     return replace(call, notes=notes)
 
 
-async def _require_lending_agent(platform: Platform, loan: WantedLoan) -> None:
-    if loan.agent == loan.payee or not await platform.identity.can_receive(loan.agent):
+async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
+    if agent == payee or not await platform.identity.can_receive(agent):
         raise Conflict(
-            f"the agent {loan.agent} cannot lend: it is not admitted, or it is the payee. In a"
+            f"the agent {agent} cannot lend: it is not admitted, or it is the payee. In a"
             " default it could buy the cluster for $0 at the lenders' cost. Name a lender, or take"
             " this risk with the command's --outside-agent",
-            value=loan.agent,
+            value=agent,
         )
 
 
@@ -109,7 +108,7 @@ async def _compare_with_income(
         return []
     text = (
         f"the cluster's loans would need {dollars(due)} every 30 days, and the last 30 days left"
-        f" {dollars(earned)} after running cost. In a default, the cluster can be sold for $0"
+        f" {dollars(earned)} after running cost. In a default, lenders can have it sold"
     )
     is_new = not 0 < (await platform.cluster(cluster_id)).first_epoch <= epoch_at(since)
     if takes_risk or (is_new and loan.periods >= _NEW_CLUSTER_PERIODS):
@@ -156,9 +155,7 @@ async def refinancing(
         rounded = -(-needed // _PRINCIPAL_STEP_USD6) * _PRINCIPAL_STEP_USD6
         principal_usd6 = min(rounded, await spare.read("PRINCIPAL_LIMIT_USD6"))
     loan = WantedLoan(principal_usd6, payee=old.address, **terms)
-    call = await _open(platform, vehicle, spare, loan, without_refinancing)
-    if not outside_agent:
-        await _require_lending_agent(platform, loan)
+    call = await _open(platform, vehicle, spare, loan, without_refinancing, outside_agent)
     warnings = await _compare_with_income(platform, ClusterId(cluster_id), loan, beyond_income)
     note = (
         f"Deposits repay the old loan, which is owed {price(debt)} at {percent(rate_bps, BPS)} a"
@@ -168,9 +165,21 @@ async def refinancing(
 
 
 async def _open(
-    platform: Platform, vehicle: Vehicle, facility: Facility, loan: WantedLoan, takes_risk: bool
+    platform: Platform,
+    vehicle: Vehicle,
+    facility: Facility,
+    loan: WantedLoan,
+    takes_risk: bool,
+    outside_agent: bool,
 ) -> VehicleCall:
-    await _require_within_ceiling(facility, loan)
+    table = REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods)
+    await _require_within_ceiling(facility, loan, max_payment_bps(loan.rate_bps, table))
+    if await keeps_promises(vehicle):
+        loan = replace(loan, agent=ZERO_ADDRESS)
+    elif loan.agent is None:
+        raise Incoherent("this cluster's loans are of an older release, and need an --agent")
+    elif not outside_agent and await governance_of(vehicle):
+        await _require_lending_agent(platform, loan.agent, loan.payee)
     if loan.repayment == "end" and not takes_risk and await spare_of(vehicle, facility) is None:
         raise Conflict(
             f"all {price(loan.principal_usd6)} would fall due at the end, and no spare facility can"
@@ -180,8 +189,7 @@ async def _open(
         )
     grace = loan.grace_days * SECONDS_A_DAY
     terms = (loan.principal_usd6, loan.rate_bps, loan.lend_until, grace, loan.payee, loan.agent)
-    table = list(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))
-    call = VehicleCall.to(facility, "open", terms, table)
+    call = VehicleCall.to(facility, "open", terms, list(table))
     await platform.client.call(call.target, call.data, sender=vehicle.address, block=NEXT_BLOCK)
     return call
 
@@ -199,7 +207,15 @@ async def _require_accepted(vehicle: Vehicle) -> None:
         )
 
 
-async def _require_within_ceiling(facility: Facility, loan: WantedLoan) -> None:
+async def _require_within_ceiling(facility: Facility, loan: WantedLoan, payment_bps: int) -> None:
+    if payment_bps > (limit := await facility.payment_limit_bps()):
+        raise Incoherent(
+            f"the highest payment is {percent(payment_bps, BPS)} of the principal, but the buyers"
+            f" of the shares were promised at most {percent(limit, BPS)}: choose more --periods or"
+            " another --repayment",
+            value=payment_bps,
+            limit=limit,
+        )
     for name, value, getter, show in (
         ("the principal", loan.principal_usd6, "PRINCIPAL_LIMIT_USD6", price),
         ("the interest", loan.rate_bps, "RATE_LIMIT_BPS", lambda bps: percent(bps, BPS)),
@@ -237,24 +253,26 @@ async def winding_up(
     value of `ICapitalProceeds.ProceedsKind`.
 
     Raises Incoherent if the price would not repay the lenders when the auction or the notice ends,
-    unless their loan is in default.
+    unless their loan is in default and the Vehicle is older than release 0.5.0.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     debt = (await vehicle.financing(block=NEXT_BLOCK)).debt_usd6
     _, is_in_default = await vehicle.lead_agent(block=NEXT_BLOCK)
+    floor = None
     if governance := await governance_of(vehicle):
         wait, reason = await governance.auction.read("BIDDING_SECONDS"), "bidding"
+        floor = await governance.auction.floor_usd6(block=NEXT_BLOCK)
     else:
         wait, reason = await vehicle.read("NOTICE_SECONDS"), "notice"
     min_usd6 = debt
     for facility in await facilities_of(vehicle) if debt else ():
         loan = await facility.loan(block=NEXT_BLOCK)
         min_usd6 += interest_up(loan.principal_usd6, loan.terms.rate_bps, wait)
-    if price_usd6 < min_usd6 and not is_in_default:
+    if price_usd6 < min_usd6 and (floor or not is_in_default):
         raise Incoherent(
             f"the price is {price(price_usd6)}, but the lenders are owed {price(debt)}, and"
             f" {price(min_usd6)} with the interest of the {wait // SECONDS_A_DAY} days of {reason}."
-            " Only a cluster in default can be sold for less",
+            " It is sold for less only if lenders enforce a default",
             value=price_usd6,
             limit=min_usd6,
         )
@@ -264,4 +282,5 @@ async def winding_up(
         f" {price(parts.operator_usd6)}, to the holders {price(parts.holders_usd6)}"
     )
     call = VehicleCall.to(vehicle, "windUp", payer, price_usd6, kind, document)
-    return replace(call, notes=[division])
+    low = [f"Warning: nothing is sold unless a bid reaches the floor, {dollars(floor or 0)} today."]
+    return replace(call, notes=[division, *(low if price_usd6 < (floor or 0) else [])])

@@ -9,7 +9,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import Conflict
-from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.clusters.reader.assurance import assurance_term
 from rackstream.features.loans.contract import MIN_DEFAULT_USD6, Facility, LendingLimit
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING
@@ -25,6 +25,9 @@ from rackstream.features.offerings.messages import holding_rule
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import SECONDS_A_DAY, UNIT, price, utc
 from rackstream.types import Address, ClusterId
+
+_ALL: Final = 2**256 - 1
+"""A deposit of this amount lends whatever is lendable in its block."""
 
 _CAPS: Final = {
     LendingLimit.PRINCIPAL: "that is what the loan's principal has left",
@@ -53,8 +56,16 @@ async def fund(
     part_refinancing: bool = False,
 ) -> Plan:
     """Lend to a cluster. Raises LendingRefused with the rule and its limit, InsufficientFunds."""
-    facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    await _require_lendable(platform, cluster_id, facility, lender, usd6)
+    vehicle = await offered_vehicle_of(platform, cluster_id)
+    facility, text = (
+        await facility_of(vehicle, rank),
+        f"Lend {price(usd6)} to cluster {cluster_id}.",
+    )
+    debt, limit = await facility.lendable(block=NEXT_BLOCK)
+    is_all = limit is LendingLimit.REFINANCED_DEBT and usd6 > debt and await keeps_promises(vehicle)
+    if is_all:
+        text = f"Repay the old loan of cluster {cluster_id} in full, with at most {price(usd6)}."
+    await _require_lendable(platform, cluster_id, facility, lender, debt if is_all else usd6)
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     assert reading is not None
@@ -71,12 +82,12 @@ async def fund(
         await _require_whole_refinancing(Facility(platform.client, payee), usd6)
     return Plan.of(
         await platform.approval(lender, facility, usd6),
-        facility.step("deposit", usd6, lender, text=f"Lend {price(usd6)} to cluster {cluster_id}."),
+        facility.step("deposit", _ALL if is_all else usd6, lender, text=text),
         terms=[
             *describe_terms(rank, reading.loans[rank - 1], block.time),
             await assurance_term(platform, cluster_id),
             "A deposit cannot be withdrawn.",
-            *map(str, reading.risks),
+            *map(str, reading.promises),
             *loan_warnings(reading, rank),
         ],
         invests_in=[cluster_id],
@@ -98,8 +109,8 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Repay the last cents of the loan that `facility` has refinanced; until then, its agent stays
-    the lead agent. There are no steps if more is owed, or the lender lacks the money."""
+    """Repay the last cents of the loan that `facility` has refinanced; until then, its lenders
+    have rights. There are no steps if more is owed, or the lender lacks the money."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))
@@ -112,7 +123,7 @@ async def repay_remainder(
     return Plan.of(
         await platform.approval(lender, old, usd6),
         old.step("repay", usd6, text=f"Repay the rest of the old loan, at most {price(usd6)}."),
-        terms=["You do not get these cents back. They end the old agent’s say in the cluster."],
+        terms=["You do not get these cents back. They end the old lenders’ rights in the cluster."],
     )
 
 
@@ -133,6 +144,16 @@ async def _require_lendable(
         )
     shares = await facility.read("previewDeposit", usd6, block=NEXT_BLOCK)
     if shares < (min_shares := await facility.min_mint(block=NEXT_BLOCK)):
+        old = Facility(platform.client, await facility.read("refinances"))
+        if old.address != ZERO_ADDRESS:
+            debt = await old.debt_usd6(block=NEXT_BLOCK)
+            if 0 < debt - await facility.read("previewMint", min_shares, block=NEXT_BLOCK) < UNIT:
+                raise LendingRefused(
+                    "a loan that is in default or swept is refinanced in full or not at all. It is"
+                    f" owed {price(debt)}: name a little more, and only the debt is taken",
+                    value=usd6,
+                    limit=debt,
+                )
         raise LendingRefused(
             f"{price(usd6)} is too little: the first deposit makes the terms final, and is at least"
             f" a tenth of the principal for the accepted GPUs, {price(min_shares)}"

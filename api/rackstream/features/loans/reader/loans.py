@@ -113,7 +113,7 @@ class LoansReading:
     loans: tuple[LoanReading, ...]
     coverage: Coverage | None
     old_risks: OldRisks | None
-    risks: tuple[Term, ...]
+    promises: tuple[Term, ...]
     undrawn_usd6: int
     """The part of the accepted GPUs' price that loans are still to pay to the supplier."""
 
@@ -182,7 +182,7 @@ class LoanReader:
         # As `Collateral.lendableDown`.
         unsold = hardware.price_paid_usd6 - financing.shares_sold_usd6
         unpaid = unsold * accepted // (hardware.planned_gpus or 1) - financing.lent_usd6
-        has_vote, risks = await self._offerings.rules(vehicle, at)
+        has_vote, promises = await self._offerings.rules(vehicle, at)
         return LoansReading(
             cluster_id,
             vehicle.address,
@@ -192,7 +192,7 @@ class LoanReader:
             loans,
             await self._coverage(cluster_id, loans, block),
             None if has_vote else await self._old_risks(cluster_id, hardware, loans, at),
-            risks.lenders,
+            promises.lenders,
             min(max(unpaid, 0), await self._lendable_usd6(vehicle, loans, block.time)),
         )
 

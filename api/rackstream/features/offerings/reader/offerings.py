@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
 
 import structlog
 
-from rackstream.chain.contracts import At, Contract, DecodedEvent
+from rackstream.chain.contracts import At, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import HistoryMissing, past_transaction
@@ -26,6 +26,7 @@ from rackstream.features.clusters.offering_terms import SPARE_SYMBOL, LoanLimits
 from rackstream.features.clusters.outlook import Forecast
 from rackstream.features.clusters.reader.assurance import read_assurance
 from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.loans.contract import Facility
 from rackstream.features.offerings.contract import (
     Hardware,
     Offering,
@@ -36,7 +37,8 @@ from rackstream.features.offerings.contract import (
     Vehicle,
     first_block,
 )
-from rackstream.features.offerings.risks import Risks, risks_of
+from rackstream.features.offerings.lost_wallets import pays_lost_wallets
+from rackstream.features.offerings.promises import Figures, Promises, promises_of
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
@@ -62,7 +64,7 @@ class OfferingReading:
     hardware: Hardware
     test_ends_with: int
     has_vote: bool
-    risks: Risks
+    promises: Promises
 
     @property
     def awaits_gpus(self) -> bool:
@@ -89,7 +91,7 @@ class OfferingReader:
         self._offers: FollowedEvents | None = None
         self._subscriptions: FollowedEvents | None = None
         self._exclusions: dict[Address, FollowedEvents] = {}
-        self._rules: dict[Address, tuple[bool, Risks]] = {}
+        self._rules: dict[Address, tuple[bool, str | None, Figures]] = {}
         if self.contract is not None:
             start = first_block(platform)
             self._offers = FollowedEvents(self.contract, ["SharesOffered"], start)
@@ -124,19 +126,26 @@ class OfferingReader:
         hardware, test_ends_with = await asyncio.gather(
             vehicle.hardware(block=block), vehicle.test_ends_with(block=block)
         )
-        rules = await self.rules(vehicle, block)
+        rules = await self.rules(vehicle, block, terms.deliver_by)
         return OfferingReading(
             cluster_id, state, terms, totals, releasable, hardware, test_ends_with, *rules
         )
 
-    async def rules(self, vehicle: Vehicle, block: At) -> tuple[bool, Risks]:
-        """Whether a Vehicle's holders have a vote, and the risks of its release."""
+    async def rules(
+        self, vehicle: Vehicle, block: At, deliver_by: int = 0
+    ) -> tuple[bool, Promises]:
+        """Whether a Vehicle's holders have a vote, and what its release promises."""
         if vehicle.address not in self._rules:
-            code = await vehicle.client.code_at(vehicle.address)
+            code, hardware = await vehicle.client.code_at(vehicle.address), await vehicle.hardware()
             release = self._platform.releases.of_code(Vehicle.ABI, code)
             has_vote = await governance_of(vehicle, block=block) is not None
-            self._rules[vehicle.address] = has_vote, risks_of(release.name if release else None)
-        return self._rules[vehicle.address]
+            caps = (await vehicle.read("routineLimits"))[1:] if has_vote else (0, 0)
+            loans = list((await read_loan_limits(vehicle)).values())
+            is_old = pays_lost_wallets(self._platform)
+            figures = Figures(hardware.price_paid_usd6, caps[0], caps[1], loans, 0, is_old)
+            self._rules[vehicle.address] = has_vote, release.name if release else None, figures
+        has_vote, name, figures = self._rules[vehicle.address]
+        return has_vote, promises_of(name, replace(figures, deliver_by=deliver_by))
 
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
         """All terms of an offering."""
@@ -170,7 +179,7 @@ class OfferingReader:
             list(loans.values()),
             block.time,
             assurance,
-            offering.risks.holders,
+            offering.promises.holders,
             has_vote=offering.has_vote,
             pays_available_only=bool(available_only),
             forecast=await self._forecast(constituted.log.tx_hash, constituted.log.block_number),
@@ -229,11 +238,12 @@ async def read_loan_limits(vehicle: Vehicle) -> dict[Address, LoanLimits]:
     """The highest terms of a Vehicle's facilities, the most senior first."""
     limits: dict[Address, LoanLimits] = {}
     for address in await vehicle.facilities():
-        facility = Contract(vehicle.client, address, "Facility")
+        facility = Facility(vehicle.client, address)
         limits[address] = LoanLimits(
             await facility.read("PRINCIPAL_LIMIT_USD6"),
             await facility.read("RATE_LIMIT_BPS"),
             is_spare=bool(limits) and (await facility.read("symbol")).startswith(SPARE_SYMBOL),
+            payment_bps=await facility.payment_limit_bps(),
         )
     return limits
 

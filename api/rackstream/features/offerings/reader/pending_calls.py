@@ -23,6 +23,8 @@ are read."""
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
 
+WITHOUT_HOLDERS: Final = frozenset({CallKind.OTHER, CallKind.DISMISS_OPERATOR})
+"""The kinds of call that need no yes. In release 0.4.0, only the next ones waited for holders."""
 _NEED_HOLDERS: Final = frozenset(
     {
         CallKind.APPOINT_OPERATOR,
@@ -43,7 +45,8 @@ class PendingCall:
 
     `ready_at` is the Unix second from which anybody can have it made; None while an office that
     must agree has not, or one objects. If it is set, the offices in `waits_for` are silent, and are
-    passed then. `kind` is None if the Vehicle is older than the holders' vote.
+    passed then. `kind` is None if the Vehicle is older than the holders' vote. If it
+    `keeps_promises`, only the sponsor's silence is passed.
     """
 
     id: bytes
@@ -53,11 +56,12 @@ class PendingCall:
     waits_for: tuple[Office, ...]
     ready_at: int | None
     kind: CallKind | None = None
+    keeps_promises: bool = False
 
     @property
     def is_proposed_sale(self) -> bool:
         """Whether this is a sale that the holders' silence would let through."""
-        is_agreed = any(consent.agreed for consent in self.consents.values())
+        is_agreed = not self.keeps_promises and any(said.agreed for said in self.consents.values())
         return self.kind is CallKind.WIND_UP and is_agreed and Office.HOLDERS not in self.consents
 
 
@@ -73,9 +77,10 @@ def new_payee_of(data: bytes) -> Address | None:
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     """The account that is about to replace an offering's payee, if there is one.
 
-    A change counts once only its notice remains, or sponsor and trustee have both agreed.
+    A change counts once only its notice remains, or sponsor and trustee have both agreed. A
+    Vehicle that keeps the promises holds nothing back for it.
     """
-    for call in calls:
+    for call in (call for call in calls if not call.keeps_promises):
         agreed = {office for office, consent in call.consents.items() if consent.agreed}
         is_agreed = call.ready_at is not None or {Office.SPONSOR, Office.TRUSTEE} <= agreed
         if is_agreed and (payee := new_payee_of(call.data)) is not None:
@@ -111,10 +116,17 @@ class PendingCallReader:
             return []
         wanted = {*list(open_calls)[-MAX_PROPOSED:], *(call_id for call_id, _ in accepted)}
         governance = await governance_of(vehicle, block=block)
-        agent, _ = await vehicle.lead_agent(block=block)
+        agents = await governance.covenants.lender_agents(block=block) if governance else None
+        has_agent = bool((await vehicle.lead_agent(block=block))[0] if agents is None else agents)
         found = await map_concurrently(
             lambda call_id: self._read_call(
-                vehicle, governance, call_id, *open_calls[call_id], agent is not None, block
+                vehicle,
+                governance,
+                call_id,
+                *open_calls[call_id],
+                has_agent,
+                agents is not None,
+                block,
             ),
             [call_id for call_id in open_calls if call_id in wanted],
             _PARALLEL_CALLS,
@@ -129,6 +141,7 @@ class PendingCallReader:
         target: Address,
         data: bytes,
         has_agent: bool,
+        keeps_promises: bool,
         block: int,
     ) -> PendingCall:
         offices = [office for office in Office if governance or office is not Office.HOLDERS]
@@ -147,6 +160,9 @@ class PendingCallReader:
             Office.LEAD_AGENT: has_agent and kind is not CallKind.REFINANCE,
             Office.HOLDERS: kind in _NEED_HOLDERS,
         }
+        if keeps_promises:
+            is_needed[Office.LEAD_AGENT] = has_agent and kind is CallKind.CHANGE_DEAL
+            is_needed[Office.HOLDERS] = kind not in WITHOUT_HOLDERS
         waits_for = [office for office in is_needed if is_needed[office] and office not in agreed]
         try:
             ready_at = await vehicle.read("readyAt", target, data, block=block)
@@ -158,4 +174,5 @@ class PendingCallReader:
                 waits_for.append(blocking)
         if ready_at is not None and kind in _HOLDERS_ALONE and Office.HOLDERS in agreed:
             waits_for = []
-        return PendingCall(call_id, target, data, consents, tuple(waits_for), ready_at, kind)
+        state = tuple(waits_for), ready_at, kind, keeps_promises
+        return PendingCall(call_id, target, data, consents, *state)

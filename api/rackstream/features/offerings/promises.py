@@ -1,0 +1,186 @@
+"""The ten promises of a cluster's contracts, and the risks of older releases, which lack them.
+
+Commands, pages, wallet confirmations and the REST API all show these sentences. A test compares
+docs/promises.md with them, and `PromisesInvariants` checks each in the contracts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.features.clusters.offering_terms import LoanLimits
+from rackstream.features.offerings.terms import Term
+from rackstream.formatting import dollars, price, utc
+
+OLDER_RELEASES: Final = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+
+
+class Promises(NamedTuple):
+    """The terms that each party is shown."""
+
+    holders: tuple[Term, ...] = ()
+    lenders: tuple[Term, ...] = ()
+    supplier: tuple[Term, ...] = ()
+
+
+class Promise(NamedTuple):
+    """`without` is the risk in release 0.4.0. `older` is that in earlier ones, if it differs."""
+
+    parties: str
+    title: str
+    text: str
+    without: str
+    older: str = ""
+
+
+PROMISES: Final = (
+    Promise(
+        "holders",
+        "Only a yes sells",
+        "Unless a loan is in default, the cluster is sold only after the holders’ yes.",
+        "Sponsor and trustee can sell this cluster at any price after 90 days, even if you vote no."
+        " Only a vote to object stops the sale, and only for 120 days.",
+        "Sponsor and trustee can sell this cluster at any price that repays its loans. Holders have"
+        " no vote.",
+    ),
+    Promise(
+        "holders",
+        "A sale has a floor",
+        "The first auction’s floor is 75 % of book value, and at least a tenth of the hardware’s"
+        " price. Each failed auction lowers the next floor by a quarter.",
+        "There is no lowest price: a sale can leave you $0.",
+    ),
+    Promise(
+        "holders",
+        "Silence is never a yes",
+        "These need the holders’ yes: costs above the caps, delivery over 14 days late,"
+        " refinancing, declaring a holder related, and a new supplier, sponsor, operator or"
+        " transfer agent.",
+        "Sponsor and trustee can appoint a transfer agent, and with it take your shares in 7 days."
+        " A vote takes 10. For a refinancing or a new operator, 90 days of silence count as yes.",
+        "Sponsor and trustee can also change the running cost, the supplier, the delivery date, the"
+        " operator and the holding limits.",
+    ),
+    Promise(
+        "holders",
+        "Loans stay as offered",
+        "No loan is larger, dearer or due faster than the offering said.",
+        "If the offering allows loans, sponsor and trustee can take one that forces a sale. Holders"
+        " are not asked.",
+    ),
+    Promise(
+        "holders",
+        "No sale in a pause",
+        "No sale closes while income is paused, or in the day after.",
+        "A sale can close while a pause keeps out the income that would stop it.",
+    ),
+    Promise(
+        "lenders",
+        "The largest lender speaks",
+        "The largest lender acts for a loan, until another is larger. Costs above the caps need the"
+        " yes of every loan that has over 5 % of the debt.",
+        "The borrower names your agent, who need not lend. In a default it can buy the cluster for"
+        " $0, unless somebody bids more within 30 days. So can a thief with its key. A more senior"
+        " loan, however small, takes your say on the running cost.",
+        "The borrower names your agent, who need not lend. In a default, the trustee and the most"
+        " senior loan’s agent can sell the cluster for $0, without an auction.",
+    ),
+    Promise(
+        "lenders",
+        "A sale repays sound loans",
+        "A sale leaves a loan short only if lenders forced it, and that loan or one ahead of it is"
+        " in default.",
+        "In a default, the offices’ own sale can leave you short too, and has no lowest price.",
+    ),
+    Promise(
+        "lenders",
+        "No part refinancing",
+        "A loan in default is refinanced in full or not at all.",
+        "If you refinance a part of a loan in default, its lenders can take your money and the"
+        " cluster.",
+        "A loan cannot be refinanced.",
+    ),
+    Promise(
+        "supplier",
+        "Delivered GPUs are paid",
+        "The escrow for GPUs that pass by the deadline, which going live moves by 14 days, is due"
+        " to the supplier at once. Replacing it takes the holders’ yes and 14 more days.",
+        "Sponsor and trustee can redirect what the supplier has not been paid, even for GPUs that"
+        " have passed their test. Leave at least 7 spare days for each test but the last: a dispute"
+        " delays the next, and GPUs whose test ends late are not paid for.",
+        "Sponsor and trustee can redirect what the supplier has not been paid. Leave 11 spare days"
+        " after the acceptance test: a dispute can delay it.",
+    ),
+    Promise(
+        "holders lenders",
+        "A lost wallet gets nothing",
+        "A wallet that was recovered anywhere gets no sale proceeds, refund or loan payment, and"
+        " speaks for no lender.",
+        "A wallet that was recovered in another cluster can be paid until it is frozen here.",
+    ),
+)
+
+NOT_PROMISED: Final = {
+    "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve. A"
+    " supplier can keep what was paid on order. Trustee and transfer agent together can move shares"
+    " in 7 days. The registrar can exclude voters and replace the cluster’s contracts. Undeclared"
+    " friends vote. An operator that withholds income can cause a default. A lost wallet gets"
+    " income until it is frozen.",
+    "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
+    " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
+    " ends enforcement.",
+    "supplier": "The part of the price that loans were to finance. That the trustee registers the"
+    " GPUs and goes live. The registrar can replace the cluster’s contracts, which stops payment.",
+}
+_UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)
+_LOST_WALLET: Final = 10
+
+
+@dataclass(frozen=True)
+class Figures:
+    """One cluster's own numbers. `pays_lost_wallets` if the platform's shared contracts are old."""
+
+    hardware_usd6: int
+    max_tariff: int
+    max_contracted_rate: int
+    loans: Sequence[LoanLimits]
+    deliver_by: int
+    pays_lost_wallets: bool = False
+
+    def of(self, number: int) -> str:
+        """A sentence with the numbers that concern a promise; empty if none do."""
+        high, low = (first_floor_up(book, self.hardware_usd6) for book in (self.hardware_usd6, 0))
+        caps = (
+            f"The caps are {price(self.max_tariff)} a kWh and {price(self.max_contracted_rate)} a"
+            " GPU-hour."
+        )
+        payments = sum(loan.max_payment_usd6 for loan in self.loans if not loan.is_spare)
+        return {
+            2: f"Here it starts at {dollars(high)} if all GPUs are accepted, and falls to"
+            f" {dollars(low)} as they age.",
+            3: caps,
+            4: f"Here all loans together need at most {dollars(payments)} in 30 days."
+            if self.loans
+            else "This cluster cannot borrow.",
+            6: caps,
+            9: f"The deadline is {utc(self.deliver_by)}.",
+        }.get(number, "")
+
+
+def promises_of(release: str | None, figures: Figures) -> Promises:
+    """`release` is that of the Vehicle; None if its code belongs to none."""
+    if release is None:
+        return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
+    told: dict[str, list[Term]] = {party: [] for party in Promises._fields}
+    for number, promise in enumerate(PROMISES, start=1):
+        term = Term(f"{number}. {promise.title}", f"{promise.text} {figures.of(number)}".rstrip())
+        if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
+            is_oldest = release in OLDER_RELEASES[:-1]
+            risk = promise.older if is_oldest and promise.older else promise.without
+            term = Term(f"Lacks promise {number}, “{promise.title}”", risk)
+        for party in promise.parties.split():
+            told[party].append(term)
+    return Promises(*((*told[party], Term("Not promised", NOT_PROMISED[party])) for party in told))

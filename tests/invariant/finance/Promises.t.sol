@@ -1,0 +1,602 @@
+// SPDX-License-Identifier: MIT
+pragma solidity 0.8.37;
+
+import {Powers} from "../../../contracts/access/Powers.sol";
+import {Facility} from "../../../contracts/finance/Facility.sol";
+import {IAuction} from "../../../contracts/finance/IAuction.sol";
+import {IFacility, LoanTerms} from "../../../contracts/finance/IFacility.sol";
+import {ILendingVault, LendingLimit} from "../../../contracts/finance/ILendingVault.sol";
+import {IOffering} from "../../../contracts/finance/IOffering.sol";
+import {Charter, IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
+import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
+import {ICapitalProceeds, ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
+import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
+import {vm} from "../Vm.sol";
+import {OwnersFixture} from "./OwnersFixture.sol";
+
+// The 18 faults of release 0.4.0, which SECURITY.md describes, and their relatives. Each attack fails.
+
+abstract contract PromisesFixture is OwnersFixture {
+    function _offices(address target, bytes memory data) internal {
+        _consent(SPONSOR, target, data);
+        _consent(TRUSTEE, target, data);
+    }
+
+    function _expectMissing(Office office, address target, bytes memory data) internal {
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ConsentMissing.selector, office));
+        vehicle.act(target, data);
+    }
+}
+
+contract HoldersPromisesTest is PromisesFixture {
+    function setUp() external {
+        _build(false);
+        _deliver();
+    }
+
+    function _sale(uint256 priceUsd6) private pure returns (bytes memory) {
+        return abi.encodeCall(IVehicle.windUp, (BUYER, priceUsd6, ProceedsKind.Sale, "terms"));
+    }
+
+    function _expectBelowFloor() private {
+        _warp(auction.lot().endsAt);
+        bytes4 refusal = IAuction.Auction_BidTooLow.selector;
+        vm.expectRevert(abi.encodeWithSelector(refusal, auction.lot().bidUsd6, auction.floorUsd6()));
+        auction.close();
+    }
+
+    function _fail() private {
+        _expectBelowFloor();
+        auction.expire();
+    }
+
+    function test_fault__every_share_votes_no__nothing_is_sold() external {
+        _offices(address(vehicle), _sale(0));
+        (address[] memory targets, uint256[] memory values, bytes[] memory calldatas) =
+            _calls(address(vehicle), abi.encodeCall(IVehicle.consent, (address(vehicle), _sale(0), true)));
+        _delegate(ALICE);
+        _delegate(BOB);
+        vm.prank(TRUSTEE);
+        uint256 id = governor.propose(targets, values, calldatas, "Sell?");
+        _warp(time + 3 days + 1);
+        vm.prank(ALICE);
+        governor.castVote(id, 0);
+        vm.prank(BOB);
+        governor.castVote(id, 0);
+        _warp(time + 110 days);
+        _expectMissing(Office.Holders, address(vehicle), _sale(0));
+    }
+
+    function test_fault__holders_objection_lapses__the_sale_stays_refused() external {
+        _vote(ALICE, address(vehicle), _sale(0), false);
+        _warp(time + 30 days);
+        _offices(address(vehicle), _sale(0));
+        _warp(time + 90 days);
+        require(vehicle.consentOf(address(vehicle), _sale(0), Office.Holders).givenAt == 0);
+        _expectMissing(Office.Holders, address(vehicle), _sale(0));
+    }
+
+    function _refuseTable(uint16[] memory table, uint256 paymentBps) private {
+        LoanTerms memory terms = LoanTerms(PRINCIPAL, 1200, uint40(time + 1 days), 60 days, SUPPLIER, FRIEND);
+        bytes memory data = abi.encodeCall(IFacility.open, (terms, table));
+        _offices(address(senior), data);
+        bytes4 refusal = ILendingVault.Facility_TermOutOfRange.selector;
+        vm.expectRevert(abi.encodeWithSelector(refusal, "paymentBps", paymentBps, 0, 376));
+        vehicle.act(address(senior), data);
+    }
+
+    function test_fault__loan_of_30_days_or_with_a_balloon__cannot_be_opened() external {
+        _refuseTable(_equalParts(1), 10_098);
+        _refuseTable(_equalParts(35), 384);
+        uint16[] memory table = _equalParts(36);
+        table[34] = 374;
+        _refuseTable(table, 377);
+    }
+
+    function test_fault__loan_of_20_dollars_defaults__nothing_is_sold_below_the_floor() external {
+        _borrow(junior, 1_180_000e6, LENDER);
+        _borrow(senior, 20e6, FRIEND);
+        _warp(time + 61 days);
+        uint256 floor = auction.floorUsd6();
+        vm.expectEmit(address(auction));
+        emit IAuction.FloorSet(1, floor);
+        vm.prank(FRIEND);
+        auction.enforce(address(senior), 0);
+        _expectBelowFloor();
+        require(auction.floorUsd6() > junior.debtUsd6());
+    }
+
+    function test_fault__offices_appoint_a_transfer_agent__need_a_yes() external {
+        uint64 role = Powers.over(Powers.TRANSFER_AGENT, cluster);
+        bytes memory data = abi.encodeCall(authority.grantRole, (role, FRIEND, 0));
+        _offices(address(authority), data);
+        _expectMissing(Office.Holders, address(authority), data);
+    }
+
+    function test_attack__offices_make_an_opponent_sponsor_to_take_its_vote__need_a_yes() external {
+        bytes memory data = abi.encodeCall(IVehicle.changeSponsor, (ALICE));
+        _offices(address(vehicle), data);
+        _expectMissing(Office.Holders, address(vehicle), data);
+    }
+
+    function test_fault__holder_recovered_in_another_cluster__the_proceeds_wait_for_its_heir() external {
+        _recoverElsewhere(ALICE);
+        _fund(BUYER, address(vehicle), 2_000_000e6);
+        _decide(address(vehicle), _sale(2_000_000e6));
+        _warp(auction.lot().endsAt);
+        auction.close();
+        vm.expectRevert(
+            abi.encodeWithSelector(ICapitalProceeds.CapitalProceeds_Frozen.selector, cluster, ALICE)
+        );
+        capital.claimCapital(cluster, ALICE);
+        _recover(cluster, ALICE);
+        capital.claimCapital(cluster, ALICE);
+        require(usd.balanceOf(ALICE) == 0 && usd.balanceOf(HEIR) > 980_000e6);
+    }
+
+    function test_fault__loan_of_one_dollar_objects__the_sale_repays_it() external {
+        _open(senior, 2e6, SUPPLIER, FRIEND);
+        _lend(senior, FRIEND, 1e6);
+        _fund(BUYER, address(vehicle), 2_000_000e6);
+        _offices(address(vehicle), _sale(2_000_000e6));
+        _vote(ALICE, address(vehicle), _sale(2_000_000e6), true);
+        _object(FRIEND, address(vehicle), _sale(2_000_000e6));
+        vehicle.act(address(vehicle), _sale(2_000_000e6));
+        _warp(auction.lot().endsAt);
+        auction.close();
+        require(senior.debtUsd6() == 0 && capital.proceeds(cluster).receivedUsd6 > 1_900_000e6);
+    }
+
+    function test_fault__pause_keeps_out_the_income_that_cures__it_gets_a_day() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 2_000_000e6);
+        _warp(auction.lot().endsAt - 1 days);
+        waterfall.pauseInflow(7 days);
+        _warp(time + 8 days - 1);
+        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_TooEarly.selector, time + 1));
+        auction.close();
+        uint256 before = vm.snapshotState();
+        _warp(time + 1);
+        auction.close();
+        vm.revertToState(before);
+        _earn(300_000e6);
+        _warp(time + 1);
+        vm.expectPartialRevert(IAuction.Auction_NotInDefault.selector);
+        auction.close();
+    }
+
+    function test_floor__first_auction__is_three_quarters_of_book_value_and_at_least_a_tenth(uint256 age)
+        external
+    {
+        (uint256 firstEpoch,) = registry.epochRange(cluster);
+        age = _bound(age, 1 days, 6 * 365 days);
+        _warp(firstEpoch * 1 hours + age);
+        uint256 bookUsd6 = age < 1825 days ? 2_560_000e6 * (1825 days - age) / 1825 days : 0;
+        uint256 floor = (3 * bookUsd6 + 3) / 4;
+        if (floor < 256_000e6) floor = 256_000e6;
+        _fund(BUYER, address(vehicle), floor - 1);
+        _decide(address(vehicle), _sale(floor - 1));
+        _warp(time + 1 days);
+        require(auction.floorUsd6() == floor && auction.minBidUsd6() == floor);
+        uint256 before = vm.snapshotState();
+        _expectBelowFloor();
+        vm.revertToState(before);
+        _bid(RIVAL, floor);
+        require(auction.minBidUsd6() > floor);
+        _warp(auction.lot().endsAt);
+        auction.close();
+    }
+
+    function test_floor__holders_shorten_the_life__keeps_the_first_life() external {
+        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
+        spec.depreciationLifeSeconds = 365 days;
+        _decide(
+            address(registry),
+            abi.encodeCall(registry.scheduleSpec, (cluster, uint32(time / 1 hours + 200), spec))
+        );
+        _warp(time + 365 days);
+        require(auction.floorUsd6() > 1_500_000e6);
+    }
+
+    function test_floor__nobody_bids__falls_by_a_quarter_until_a_buyer_comes() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        _warp(time + 61 days);
+        uint256 floor = auction.floorUsd6();
+        for (uint256 i = 0; i < 4; ++i) {
+            _enforce(senior, LENDER, 0);
+            require(auction.floorUsd6() == floor);
+            _warp(auction.lot().endsAt - 1);
+            vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_TooEarly.selector, time + 1));
+            auction.expire();
+            _fail();
+            floor = (3 * floor + 3) / 4;
+        }
+        _enforce(senior, LENDER, floor);
+        _warp(auction.lot().endsAt);
+        auction.close();
+        require(senior.loan().repaidUsd6 == floor && floor / 1000e6 == 587);
+    }
+
+    function test_floor__30_days_without_an_auction_or_a_cure__starts_again() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        _warp(time + 61 days);
+        _enforce(senior, LENDER, 0);
+        _fail();
+        _warp(time + 30 days - 1);
+        require(auction.floorUsd6() < 1_400_000e6);
+        uint256 before = vm.snapshotState();
+        _warp(time + 1);
+        require(auction.floorUsd6() == covenants.firstFloorUsd6());
+        vm.revertToState(before);
+        _enforce(senior, LENDER, 0);
+        _repay(senior, 500_000e6);
+        auction.expire();
+        require(auction.floorUsd6() == covenants.firstFloorUsd6());
+    }
+
+    function test_floor__bid_at_the_floor_is_not_closed__does_not_fall() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        _warp(time + 61 days);
+        _enforce(senior, LENDER, auction.floorUsd6());
+        _warp(time + 44 days);
+        auction.expire();
+        require(auction.floorUsd6() == covenants.firstFloorUsd6());
+    }
+
+    function test_attack__holders_vote_for_sales_that_never_close__lenders_get_their_turn() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        _warp(time + 1000 days);
+        // The price repays the loan today, but not in 30 days.
+        uint256 debt = senior.debtUsd6();
+        _fund(BUYER, address(vehicle), debt);
+        _decide(address(vehicle), _sale(debt));
+        _warp(time + 30 days);
+        vm.expectPartialRevert(IAuction.Auction_LendersUnpaid.selector);
+        auction.close();
+        _warp(time + 14 days);
+        auction.expire();
+        _fund(BUYER, address(vehicle), 2_000_000e6);
+        _warp(time + 7 days - 1);
+        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_TooEarly.selector, time + 1));
+        vm.prank(address(vehicle));
+        vehicle.windUp(BUYER, 2_000_000e6, ProceedsKind.Sale, 0);
+        uint256 before = vm.snapshotState();
+        _enforce(senior, LENDER, 0);
+        vm.revertToState(before);
+        _warp(time + 1);
+        _decide(address(vehicle), _sale(2_000_000e6));
+    }
+
+    function test_attack__trustee_sweeps_cash_to_starve_a_junior_loan__is_refused() external {
+        _borrow(senior, 600_000e6, LENDER);
+        _open(spare, 600_000e6, SUPPLIER, FRIEND);
+        vm.prank(TRUSTEE);
+        senior.sweepCash(true, 0);
+        _expectLendable(spare, 0, LendingLimit.SweptAhead);
+        vm.prank(TRUSTEE);
+        senior.sweepCash(false, 0);
+        _lend(spare, FRIEND, 100_000e6);
+        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_OwedBehind.selector, spare));
+        vm.prank(TRUSTEE);
+        senior.sweepCash(true, 0);
+        vm.prank(TRUSTEE);
+        senior.sweepCash(false, 0);
+        vm.prank(TRUSTEE);
+        spare.sweepCash(true, 0);
+        _lend(spare, FRIEND, 1e6);
+        _borrow(junior, 1000e6, RIVAL);
+    }
+}
+
+contract LendersPromisesTest is PromisesFixture {
+    function setUp() external {
+        _build(false);
+        _deliver();
+    }
+
+    function _refuseEnforce(address caller) private {
+        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_CannotEnforce.selector, caller, senior));
+        vm.prank(caller);
+        auction.enforce(address(senior), 0);
+    }
+
+    function _higherCost() private returns (bytes memory data) {
+        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
+        spec.contractedRateUsd6PerGpuHour = 3e6;
+        data = abi.encodeCall(registry.scheduleSpec, (cluster, uint32(time / 1 hours + 1000), spec));
+        _offices(address(registry), data);
+        _consent(address(governor), address(registry), data);
+    }
+
+    function _refuseConsent(address caller, bytes memory data) private {
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_NotAnOffice.selector, caller));
+        _consent(caller, address(registry), data);
+    }
+
+    function test_fault__borrower_names_an_agent__only_the_lender_speaks() external {
+        _open(senior, PRINCIPAL, SUPPLIER, STRANGER);
+        require(senior.agent() == address(0));
+        _lend(senior, LENDER, PRINCIPAL);
+        _warp(time + 61 days);
+        _refuseEnforce(STRANGER);
+        _enforce(senior, LENDER, 0);
+    }
+
+    function test_fault__frozen_agent_names_a_thief__is_refused_and_the_heir_speaks() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        vm.prank(AGENT);
+        enforcement.freeze(cluster, LENDER, ALL, "stolen");
+        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_NotTheAgent.selector, STRANGER, LENDER));
+        vm.prank(LENDER);
+        senior.setAgent(STRANGER);
+        _recoverFrozen(cluster, LENDER);
+        senior.recover(LENDER);
+        senior.setAgent(HEIR);
+        _warp(time + 47 days);
+        _refuseEnforce(STRANGER);
+        _enforce(senior, HEIR, 0);
+    }
+
+    function test_fault__senior_loan_of_one_dollar__has_no_say_in_costs() external {
+        _borrow(junior, 1_180_000e6, LENDER);
+        _borrow(senior, 1e6, FRIEND);
+        bytes memory data = _higherCost();
+        _refuseConsent(FRIEND, data);
+        _expectMissing(Office.LeadAgent, address(registry), data);
+        _consent(LENDER, address(registry), data);
+        vehicle.act(address(registry), data);
+        require(vehicle.consentOf(address(registry), data, Office.LeadAgent).givenAt == 0, "not spent");
+    }
+
+    function test_higherCost__loan_has_just_over_five_percent__needs_its_yes_too() external {
+        _borrow(senior, 50_000e6 + 1, FRIEND);
+        _borrow(junior, 950_000e6, LENDER);
+        bytes memory data = _higherCost();
+        _consent(LENDER, address(registry), data);
+        _expectMissing(Office.LeadAgent, address(registry), data);
+        _object(FRIEND, address(registry), data);
+        require(vehicle.consentOf(address(registry), data, Office.LeadAgent).account == FRIEND);
+        _repay(senior, 1);
+        vehicle.act(address(registry), data);
+    }
+
+    function test_higherCost__a_larger_lender_takes_over__the_old_yes_counts_no_longer() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        bytes memory data = _higherCost();
+        _consent(LENDER, address(registry), data);
+        vm.prank(LENDER);
+        senior.transfer(RIVAL, 500_000e6 + 1);
+        _expectMissing(Office.LeadAgent, address(registry), data);
+    }
+
+    function test_fault__agent_recovered_in_another_cluster__nobody_speaks_until_the_heir_does() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        vm.prank(LENDER);
+        senior.transfer(FRIEND, 1e6);
+        bytes memory data = _higherCost();
+        _consent(LENDER, address(registry), data);
+        _recoverElsewhere(LENDER);
+        _refuseConsent(LENDER, data);
+        _refuseConsent(FRIEND, data);
+        _expectMissing(Office.LeadAgent, address(registry), data);
+        _warp(time + 200 days);
+        _refuseEnforce(LENDER);
+    }
+
+    function test_agent__any_transfers__is_the_largest_lender(uint256 seed) external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        address[9] memory lenders;
+        for (uint256 i = 0; i < 9; ++i) {
+            lenders[i] = i == 0 ? LENDER : _admit(address(uint160(0x1000 + i)));
+        }
+        for (uint256 step = 0; step < 24; ++step) {
+            seed = uint256(keccak256(abi.encode(seed)));
+            address from = seed % 2 == 0 ? senior.agent() : lenders[(seed >> 8) % 9];
+            uint256 amount = senior.balanceOf(from) * ((seed >> 16) % 5) / 4;
+            vm.prank(from);
+            senior.transfer(lenders[(seed >> 24) % 9], amount);
+            uint256 stake = senior.balanceOf(senior.agent());
+            for (uint256 i = 0; i < 9; ++i) {
+                require(senior.balanceOf(lenders[i]) <= stake, "a smaller lender speaks");
+            }
+        }
+    }
+
+    function test_agent__another_lender_draws_level__stays_until_it_is_passed() external {
+        _open(senior, PRINCIPAL, SUPPLIER, STRANGER);
+        _lend(senior, LENDER, 200_000e6);
+        _lend(senior, FRIEND, 200_000e6);
+        require(senior.agent() == LENDER);
+        vm.prank(LENDER);
+        senior.transfer(LENDER, 1);
+        require(senior.agent() == LENDER);
+        vm.expectEmit(address(senior));
+        emit ILendingVault.AgentChanged(LENDER, FRIEND);
+        vm.prank(LENDER);
+        senior.transfer(RIVAL, 1);
+        require(senior.loan().terms.agent == FRIEND);
+    }
+
+    function _refusePart(uint256 amountUsd6) private {
+        bytes4 refusal = ILendingVault.Facility_DepositTooSmall.selector;
+        vm.expectRevert(abi.encodeWithSelector(refusal, amountUsd6, senior.debtUsd6() - 0.5e6));
+        junior.deposit(amountUsd6, RIVAL);
+    }
+
+    function test_fault__part_of_a_loan_in_default_is_refinanced__is_refused() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        _warp(auction.lot().endsAt - 1);
+        _refusePart(365_000e6);
+        _refusePart(senior.debtUsd6() - 0.5e6 - 1);
+        _fund(RIVAL, address(junior), PRINCIPAL);
+        vm.prank(RIVAL);
+        junior.deposit(type(uint256).max, RIVAL);
+        require(senior.debtUsd6() == 0);
+        auction.expire();
+    }
+
+    function test_refinance__new_loan_is_smaller_than_the_debt_in_default__lends_nothing() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _warp(time + 100 days);
+        _open(junior, 400_000e6, address(senior), RIVAL);
+        require(junior.maxDeposit(RIVAL) == 0);
+        _refusePart(400_000e6);
+    }
+
+    function test_refinance__old_loan_is_swept__takes_no_part() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        vm.prank(TRUSTEE);
+        senior.sweepCash(true, 0);
+        _refusePart(400_000e6);
+        _lend(junior, RIVAL, 1_000_000e6);
+    }
+
+    function test_refinance__another_loan_is_in_default__lends_only_ahead_of_it() external {
+        _borrow(senior, 600_000e6, LENDER);
+        uint256 before = vm.snapshotState();
+        _borrow(junior, 100_000e6, FRIEND);
+        _warp(time + 100 days);
+        _open(spare, PRINCIPAL, address(senior), RIVAL);
+        _expectLendable(spare, 0, LendingLimit.InDefault);
+        vm.revertToState(before);
+        _borrow(spare, 100_000e6, FRIEND);
+        _warp(time + 100 days);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        _expectLendable(junior, senior.debtUsd6(), LendingLimit.RefinancedDebt);
+    }
+
+    function test_windUp__loan_in_default__must_still_repay_it() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _warp(time + 100 days);
+        vm.expectRevert(
+            abi.encodeWithSelector(IAuction.Auction_LendersUnpaid.selector, senior, senior.debtUsd6())
+        );
+        vm.prank(address(vehicle));
+        vehicle.windUp(BUYER, 0, ProceedsKind.Sale, 0);
+    }
+}
+
+contract SuppliersPromiseTest is PromisesFixture {
+    /// @dev With the default test of a week. The supplier has the $640,000 that are due on order.
+    function setUp() external {
+        _deploy();
+        Charter memory charter = _charter();
+        charter.testEpochs = 168;
+        _found(charter, _terms());
+        _sell();
+        offering.release(cluster);
+    }
+
+    /// @dev Two tests would end two days before the first `deliverBy`, but a dispute holds the first for five days.
+    function _expectPaidAfterTwoTests(uint32 installed, uint256 working) private {
+        _warp(DELIVER_BY - 16 days - 3 hours);
+        _install(installed);
+        uint32 last = vehicle.testEndsWith();
+        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
+        spec.gpuCount = GPUS;
+        vm.prank(TRUSTEE);
+        vehicle.scheduleSpec(last + 1, spec);
+        _report(167, working);
+        oracle.setDisputeWindow(1 hours);
+        _report(1, working);
+        (ClusterFigures figures,) = oracle.hold(keccak256(abi.encode(cluster, last)), cluster, last);
+        _report(5 * 24, GPUS);
+        oracle.settle(cluster, last, figures);
+        _evaluate();
+        _report(168, GPUS);
+        require(_evaluate() && time > DELIVER_BY);
+        _warp(SETTLES);
+        require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
+    }
+
+    function _evaluate() private returns (bool passed) {
+        _warp(time + 1 hours);
+        oracle.finalize(cluster, 1000);
+        return vehicle.accept();
+    }
+
+    function test_fault__dispute_delays_the_first_of_two_deliveries__the_supplier_is_paid_in_full() external {
+        _expectPaidAfterTwoTests(32, 32);
+    }
+
+    function test_fault__dispute_delays_a_failed_test__the_supplier_is_paid_in_full() external {
+        _expectPaidAfterTwoTests(GPUS, 56);
+    }
+
+    function _deliverWhileThePayeeChanges() private returns (bytes memory change) {
+        change = abi.encodeCall(IOffering.changePayee, (cluster, FRIEND));
+        _offices(address(offering), change);
+        _consent(address(governor), address(offering), change);
+        _warp(time + 14 days);
+        _install(GPUS);
+        _report(168, GPUS);
+    }
+
+    function test_fault__everybody_changes_the_payee_as_the_test_ends__the_supplier_is_paid_first() external {
+        vehicle.act(address(offering), _deliverWhileThePayeeChanges());
+        require(offering.termsOf(cluster).payee == FRIEND && offering.releasableUsd6(cluster) == 0);
+        require(usd.balanceOf(SUPPLIER) == 1_280_000e6);
+    }
+
+    function test_fault__caller_sends_little_gas__cannot_skip_the_payment(uint256 gas) external {
+        bytes memory change = _deliverWhileThePayeeChanges();
+        (bool done,) = address(vehicle).call{gas: _bound(gas, 50_000, 600_000)}(
+            abi.encodeCall(vehicle.act, (address(offering), change))
+        );
+        require(usd.balanceOf(SUPPLIER) == (done ? 1_280_000e6 : 640_000e6));
+    }
+
+    function test_fault__change_of_payee_is_never_made__the_money_is_due_at_once() external {
+        _deliverWhileThePayeeChanges();
+        require(vehicle.accept() && !vehicle.isPayeeChanging());
+        require(offering.releasableUsd6(cluster) == 640_000e6);
+        _warp(SETTLES);
+        require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
+    }
+
+    function test_changePayee__supplier_blacklisted__its_new_wallet_is_paid() external {
+        bytes memory change = _deliverWhileThePayeeChanges();
+        usd.blacklist(SUPPLIER);
+        vehicle.act(address(offering), change);
+        require(offering.release(cluster) == 640_000e6 && usd.balanceOf(FRIEND) == 640_000e6);
+    }
+}
+
+contract BacklogTest is PromisesFixture {
+    uint256 private _changes;
+
+    /// @dev Reports stop, and the trustee tries a routine change every two hours for 75 days. This is done here, so
+    ///      that the test reads cold storage as a transaction would.
+    function setUp() external {
+        _build(true);
+        _deliver();
+        _earn(100_000e6);
+        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
+        for (uint256 i = 0; i < 900; ++i) {
+            spec.documentsRoot = bytes32(i + 1);
+            vm.prank(TRUSTEE);
+            try vehicle.scheduleSpec(uint32(time / 1 hours + 2), spec) {
+                ++_changes;
+            } catch {}
+            _warp(time + 2 hours);
+        }
+    }
+
+    function test_fault__routine_changes_while_reports_are_missing__income_can_be_distributed() external {
+        uint256 gas = gasleft();
+        waterfall.distribute(cluster);
+        require(gas - gasleft() < 2 ** 23, "over half of a transaction's gas");
+        require(_changes == 84 + 9, "a week of changes, and then one a week");
+        (ClusterSpec memory spec, uint256 since) = registry.specAt(cluster, time / 1 hours);
+        uint256 readyAt = (since + 168) * 1 hours;
+        _warp(readyAt - 1);
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ReportsBehind.selector, readyAt));
+        vm.prank(TRUSTEE);
+        vehicle.scheduleSpec(uint32(since + 170), spec);
+    }
+}

@@ -1,0 +1,61 @@
+"""The promises have one source, and an offering's loans must fit its forecast."""
+
+from dataclasses import replace
+
+import pytest
+
+from rackstream.chain import contract_releases
+from rackstream.errors import Conflict, Incoherent
+from rackstream.features.loans.plans import borrowing
+from rackstream.features.offerings import creation
+from rackstream.features.offerings.promises import NOT_PROMISED, PROMISES, Figures, promises_of
+from tests.architecture.tree import ROOT
+
+FIGURES = Figures(2_560_000 * 10**6, 120_000, 350_000, (), 1_800_000_000)
+
+
+def test_docs__every_promise_and_limit__is_there_word_for_word():
+    page = " ".join((ROOT / "docs" / "promises.md").read_text().split())
+    for number, promise in enumerate(PROMISES, start=1):
+        assert f"{number}. **{promise.title}.** {promise.text}" in page
+    assert all(text in page for text in NOT_PROMISED.values())
+
+
+def test_promises_of__each_release__says_what_it_keeps_or_lacks():
+    def told(release, figures=FIGURES):
+        return " ".join(str(term) for party in promises_of(release, figures) for term in party)
+
+    newest = contract_releases.newest().name
+    assert "Lacks" not in told(newest)
+    assert "starts at $1,920,000.00 if all GPUs are accepted, and falls to $256,000.00" in told(
+        newest
+    )
+    assert told(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10") == 2
+    assert "Holders have no vote" in told("0.3.0")
+    assert "does not know" in told(None)
+
+
+def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster, registrar):
+    poor = replace(cluster, forecast=replace(cluster.forecast, utilisation_bps=3_000))
+
+    def plan(**flags):
+        return record.read(
+            lambda platform: creation.create(platform, registrar.address, poor, **flags)
+        )
+
+    with pytest.raises(Conflict, match=r"can need \$5,165.00 in 30 days.*--beyond-income"):
+        plan()
+    assert "Warning: the loans can need" in plan(beyond_income=True).terms[-1]
+
+
+def test_propose__loan_is_due_faster_than_offered__is_refused(record, cluster, offered):
+    def propose(periods, repayment):
+        sale = cluster.offering.sale
+        loan = borrowing.WantedLoan(
+            10**9, 1_200, periods, repayment, sale.deliver_by, 60, sale.payee
+        )
+        return record.read(lambda platform: borrowing.opening(platform, offered, 1, loan))
+
+    assert propose(36, "equal") != propose(36, "level")
+    with pytest.raises(Incoherent, match=r"payment is 3.84 % .* at most 3.76 %"):
+        propose(35, "equal")
