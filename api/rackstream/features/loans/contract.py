@@ -8,8 +8,6 @@ from typing import Final
 
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import At, Contract
-from rackstream.errors import ContractReverted
-from rackstream.features.clusters.offering_terms import ANY_PAYMENT_BPS
 from rackstream.types import Address
 
 MIN_DEFAULT_USD6: Final = 10_000_000
@@ -91,13 +89,6 @@ class Facility(Contract):
         """The amount that can be lent now, and the rule that limits it."""
         amount, limit = await self.read_all("lendable", block=block)
         return int(amount), LendingLimit(limit)
-
-    async def payment_limit_bps(self) -> int:
-        """The most that one period can need, in 1/10,000 of what is lent."""
-        try:
-            return int(await self.read("PAYMENT_LIMIT_BPS"))
-        except ContractReverted:
-            return ANY_PAYMENT_BPS
 
     async def min_mint(self, *, block: At = "latest") -> int:
         """The fewest vault shares that a deposit brings. The first deposit brings one for each 10⁻⁶

@@ -24,6 +24,7 @@ from rackstream.features.loans.reader.vehicles import (
     spare_of,
 )
 from rackstream.features.offerings.contract import Vehicle
+from rackstream.features.offerings.reader.offerings import payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
 from rackstream.types import BPS, Address, ClusterId
@@ -208,7 +209,7 @@ async def _require_accepted(vehicle: Vehicle) -> None:
 
 
 async def _require_within_ceiling(facility: Facility, loan: WantedLoan, payment_bps: int) -> None:
-    if payment_bps > (limit := await facility.payment_limit_bps()):
+    if payment_bps > (limit := await payment_limit_bps(facility)):
         raise Incoherent(
             f"the highest payment is {percent(payment_bps, BPS)} of the principal, but the buyers"
             f" of the shares were promised at most {percent(limit, BPS)}: choose more --periods or"

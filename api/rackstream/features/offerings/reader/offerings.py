@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 
 import structlog
 
-from rackstream.chain.contracts import At, DecodedEvent
+from rackstream.chain.contracts import At, Contract, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import HistoryMissing, past_transaction
@@ -20,13 +20,12 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import ChainError, InvalidInput, Unavailable
+from rackstream.errors import ChainError, ContractReverted, InvalidInput, Unavailable
 from rackstream.features.clusters.governance import governance_of
-from rackstream.features.clusters.offering_terms import SPARE_SYMBOL, LoanLimits
+from rackstream.features.clusters.offering_terms import ANY_PAYMENT_BPS, SPARE_SYMBOL, LoanLimits
 from rackstream.features.clusters.outlook import Forecast
 from rackstream.features.clusters.reader.assurance import read_assurance
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.loans.contract import Facility
 from rackstream.features.offerings.contract import (
     Hardware,
     Offering,
@@ -238,14 +237,22 @@ async def read_loan_limits(vehicle: Vehicle) -> dict[Address, LoanLimits]:
     """The highest terms of a Vehicle's facilities, the most senior first."""
     limits: dict[Address, LoanLimits] = {}
     for address in await vehicle.facilities():
-        facility = Facility(vehicle.client, address)
+        facility = Contract(vehicle.client, address, "Facility")
         limits[address] = LoanLimits(
             await facility.read("PRINCIPAL_LIMIT_USD6"),
             await facility.read("RATE_LIMIT_BPS"),
             is_spare=bool(limits) and (await facility.read("symbol")).startswith(SPARE_SYMBOL),
-            payment_bps=await facility.payment_limit_bps(),
+            payment_bps=await payment_limit_bps(facility),
         )
     return limits
+
+
+async def payment_limit_bps(facility: Contract) -> int:
+    """The most that one period of a loan can need, in 1/10,000 of what is lent."""
+    try:
+        return int(await facility.read("PAYMENT_LIMIT_BPS"))
+    except ContractReverted:
+        return ANY_PAYMENT_BPS
 
 
 class OfferingCache:
