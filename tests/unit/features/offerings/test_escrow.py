@@ -69,7 +69,7 @@ def test_subscribe__a_rule_refuses__names_the_rule_and_what_would_pass(
         (holder, 9, "must hold at least 10: 10 or more in all would pass"),
         (holder, 901, "at most 900 in all wallets: up to 900 in all would pass"),
         (customer, 10, "country 408 (ISO 3166-1), which this share excludes"),
-        (holder, 1_501, "1,500 shares are left"),
+        (holder, 1_501, "up to 900 in all would pass"),
         (holder, 10, "10 shares cost $1,000.00, and this address has $0.00"),
     ):
         assert words in terminal.refused(f"offering subscribe 1 --shares {shares}", investor)

@@ -7,6 +7,7 @@ import pytest
 
 from rackstream.features.clusters.cluster_file import documents_root
 from rackstream.features.clusters.documents import DocumentFolder
+from rackstream.kit.web import filters
 from tests.support.pages import text_of, visiting
 from tests.support.scenario import USD
 
@@ -31,7 +32,8 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
 
     assert viewed["terms"] == terms
     for term in terms:
-        assert f"{term['name']} {term['text']}" in page[: page.rindex("Subscribe")]
+        written = text_of(filters.sentence(f"{term['name']} {term['text']}"))
+        assert written in page[: page.rindex("Subscribe")]
         assert asked.stderr.count(f"{term['name']}: {term['text']}") == 1
     assert "only after the holders’ yes" in wallet.json()["text"]
     texts = {term["name"]: term["text"] for term in terms}
