@@ -1,7 +1,7 @@
 """An operator's drill: one machine under steady paid requests, through the faults of a year.
 
 After each fault, `status` names it and the machine recovers. The short version has fast blocks and
-replaces the two keys that need no restart. RACKSTREAM_DRILL=whole runs all of it.
+replaces only the key of the gas account. RACKSTREAM_DRILL=whole runs all of it.
 """
 
 from __future__ import annotations
@@ -73,7 +73,9 @@ class Drill:
         if not IS_WHOLE:
             machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 1000")
             machine.edit(r"\[web\]\nport = \d+", "")
+        machine.rpc("evm_setAutomine", not IS_WHOLE)
         machine.run(APPLY)
+        machine.rpc("evm_setAutomine", False)
         # Services measure the block time, which the fast set-up must not shorten.
         machine.pass_time(2 * machine.head())
         machine.rpc("evm_setIntervalMining", 2_000 if IS_WHOLE else 500)
@@ -216,10 +218,9 @@ class Drill:
         if name in ("agent", "reporter", "owner"):
             machine.until(lambda: machine.is_ready(*SENDERS), "readiness")
             self.reported(1)
-        if IS_WHOLE or name == "gas":
-            self.names("backup", "lacks a newer key")
-            machine.run("rackstream backup")
-            self.recovers(f"the replacement of the key {name}")
+        self.names("backup", "lacks a newer key")
+        machine.run("rackstream backup")
+        self.recovers(f"the replacement of the key {name}")
 
     def restore(self):
         """An hour is reported after the backup, and another one ends while the machine is down."""
@@ -303,13 +304,12 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
         machine.callback(drill.customer.is_done.set)
         drill.set_up()
         drill.reported(2)
-        for name in ("agent", "reporter", "owner", "gateway", "keeper") if IS_WHOLE else ():
+        for name in ("agent", "reporter", "owner", "gateway", "keeper", "api") if IS_WHOLE else ():
             drill.replace(name)
         drill.stuck_node()
         drill.reorganisation()
         drill.no_gas()
         drill.full_disk(disk)
-        drill.replace("api")
         drill.replace("gas")
         drill.restore()
 

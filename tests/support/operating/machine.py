@@ -96,14 +96,16 @@ class Machine(ExitStack):
     def run(self, line: str, statuses: tuple[int, ...] = (0,)) -> str:
         """Run a command, and answer its questions with yes."""
         words, place = shlex.split(line), {"cwd": self.folder, "env": self.environment}
-        if self.forks:
+        started = time.strftime("%X")
+        # A forked command cannot start processes, as `audit` does.
+        if self.forks and words[1] != "audit":
             done = run_forked("tests.support.operating.command", *words[1:], typed=_YES, **place)
         else:
             command = [sys.executable, "-m", *words]
             done = subprocess.run(command, input=_YES, capture_output=True, text=True, **place)
         said = done.stderr + done.stdout
         with (self.root / "commands.log").open("a") as log:
-            log.write(f"$ {line}\n{said}\n")
+            log.write(f"$ {line}  # {started} to {time.strftime('%X')}\n{said}\n")
         assert done.returncode in statuses, f"{line}\n{said}"
         return done.stdout if "--json" in line else said
 
