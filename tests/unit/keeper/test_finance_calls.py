@@ -174,7 +174,7 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(client, borrow
     travel_to(int(chain.pending_timestamp) + 61 * DAY)
     data = raised.vehicle.windUp.encode_input(holder, 1_000 * USD, 0, bytes(32))
     borrowing.consent(raised.vehicle, data, raised.sponsor, raised.scenario.trustee)
-    borrowing.consent(raised.vehicle, data, borrowing.lender)
+    raised.holders_answer(raised.vehicle, data)
     await watch.poll()
 
     late, coverage, notice = watch.warnings
@@ -187,8 +187,11 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(client, borrow
 
 
 async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_payee(
-    chores, borrowing, group, holder, customer
+    chores, scenario, group, issuer, newcomer, transfer_agent, relayer, holder, customer
 ):
+    """In release 0.4.0."""
+    old = with_old_vehicles(scenario, "0.4.0")
+    borrowing = offer_and_borrow(old, issuer, newcomer, transfer_agent, relayer)
     raised = borrowing.raised
     watch = LoanWatch(task_context(chores.client, borrowing.deployment(), borrowing.lender), 12_500)
     borrowing.sell([holder], [HARD_CAP])
@@ -204,7 +207,7 @@ async def test_due__payee_change_pending__tests_the_gpus_and_pays_only_the_new_p
     await watch.poll()
     assert f"its payee is being replaced by {customer.address}" in watch.warnings[-1]
     assert (
-        'rackstream_keeper_payee_change_pending{cluster="1"} 1.0'
+        'rackstream_keeper_payee_change_pending{cluster="2"} 1.0'
         in generate_latest(watch.context.metrics).decode()
     )
 
