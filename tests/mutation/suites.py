@@ -117,8 +117,10 @@ class Suites:
         names = (name for each in modules for name in _MODELS.get(each, ()))
         models = sorted(self._below(*(f"tests/model/test_{name}" for name in names)))
         linking = _LINKED if module in _LINKED_MODULES else {}
+        # Each run of the promises goes on until a sale, however few calls it was given.
+        examples = [name for name in own if not name.endswith("PromisesInvariants.t.sol")]
         first = [
-            *([self._forge("examples", own, _ONCE | linking)] if own and linking else []),
+            *([self._forge("examples", examples, _ONCE | linking)] if own and linking else []),
             *([self._forge("forge", own or tests, _FEW | linking)] if tests else []),
         ]
         later = [

@@ -74,6 +74,7 @@ abstract contract FinanceFixture {
     HolderGovernor internal governor;
     ClusterShare internal share;
     uint256 internal time;
+    uint32 internal life = 5 * 365 days;
 
     function _deploy() internal {
         _deploy(_new("TestUsd", ""));
@@ -177,7 +178,7 @@ abstract contract FinanceFixture {
         );
     }
 
-    function _spec() internal pure returns (ClusterSpec memory spec) {
+    function _spec() internal view returns (ClusterSpec memory spec) {
         spec.gpuModel = "H100-SXM5-80GB";
         spec.region = "eu-north-1";
         spec.gpuCount = GPUS;
@@ -187,7 +188,7 @@ abstract contract FinanceFixture {
         spec.contractedRateUsd6PerGpuHour = 300_000;
         spec.reserveShareBps = 1000;
         spec.reserveTargetUsd6 = 100_000e6;
-        spec.depreciationLifeSeconds = uint32(5 * 365 days);
+        spec.depreciationLifeSeconds = life;
         spec.pricePaidUsd6 = 2_560_000e6;
     }
 

@@ -76,9 +76,11 @@ abstract contract PromisesWorld is OwnersFixture {
         if (!isKept) breach[number] = how;
     }
 
-    /// @dev A new system with a live cluster. Most have passed their test, and owe $20 or $500,000.
+    /// @dev A new system with a live cluster. Most have passed their test, and owe $20 or $500,000. Half are
+    ///      written off in a year, so that their floor falls below their debt.
     function _begin(uint256 seed) internal {
         _lives.push();
+        life = (seed >> 24) % 2 == 0 ? 5 * 365 days : 365 days;
         _build(true);
         _notes().earnedUsd6[SUPPLIER] = 640_000e6;
         _delegate(ALICE);
