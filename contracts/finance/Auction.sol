@@ -40,7 +40,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     /// @dev Refinancing leaves up to a dollar of the old loan. It must not allow a sale below the new one.
     uint256 private constant MIN_DEFAULT_USD6 = 10e6;
 
-    /// @dev How long only lenders can open an auction after a sale by vote has expired.
+    /// @dev How long only lenders can open an auction after one has expired.
     uint256 private constant LENDERS_TURN_SECONDS = 7 days;
 
     uint256 private constant BPS = 10_000;
@@ -199,7 +199,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         Lot memory sold = _lot;
         if (sold.bidUsd6 < _floorUsd6) revert Auction_BidTooLow(sold.bidUsd6, _floorUsd6);
         delete _lot;
-        ClusterId id = _clusterId();
+        ClusterId id = VEHICLE.clusterId();
         uint256 left = _checkSale(sold.facility, sold.bidUsd6, true);
         uint256 lendersUsd6 = sold.bidUsd6 - left;
         uint256 operatorUsd6 = Math.min(left, WATERFALL.state(id).operatorShortfall);
@@ -241,15 +241,14 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     function expire() external nonReentrant {
         uint256 expiresAt = _endsAt();
         (address bidder, uint256 bidUsd6) = (_lot.bidder, _lot.bidUsd6);
-        bool isByVote = _lot.facility == address(0);
         // An enforced sale that cannot close must end: small bids could keep it open, and block other sales.
-        if (isByVote || _hasDefault()) {
+        if (_lot.facility == address(0) || _hasDefault()) {
             if (bidUsd6 < _floorUsd6) _lowerUntil = expiresAt + BIDDING_SECONDS;
             else expiresAt += CLOSING_SECONDS;
             if (block.timestamp < expiresAt) revert Auction_TooEarly(expiresAt);
         }
-        // Otherwise a row of sales that never close would keep the lenders from enforcing.
-        if (isByVote) _lendersTurnUntil = block.timestamp + LENDERS_TURN_SECONDS;
+        // Otherwise a row of sales that never close would keep the lenders from enforcing, or reset the floor.
+        _lendersTurnUntil = block.timestamp + LENDERS_TURN_SECONDS;
         delete _lot;
         refundableUsd6[bidder] += bidUsd6;
         emit AuctionExpired(count, bidder, bidUsd6);
@@ -304,11 +303,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
 
     function _distribute() private {
         // slither-disable-next-line unused-return
-        WATERFALL.distribute(_clusterId());
-    }
-
-    function _clusterId() private view returns (ClusterId) {
-        return VEHICLE.clusterId();
+        WATERFALL.distribute(VEHICLE.clusterId());
     }
 
     function _share() private view returns (IClusterShare) {

@@ -22,6 +22,8 @@ abstract contract Consents is IVehicle, Authorised {
     uint256 public constant SILENCE_SECONDS = SILENCE;
 
     /// @inheritdoc IVehicle
+    address public covenants;
+    /// @inheritdoc IVehicle
     address public sponsor;
     /// @inheritdoc IVehicle
     ClusterId public clusterId;
@@ -31,15 +33,13 @@ abstract contract Consents is IVehicle, Authorised {
     uint40 public sponsorSince;
 
     mapping(bytes32 callId => mapping(Office office => Consent)) private _consents;
-    /// @dev The lenders' office has several holders, and each must agree.
+    /// @dev The lenders' office has several holders, and each must agree. Their consents lapse, but are not spent.
     mapping(bytes32 callId => mapping(address agent => Consent)) private _agentConsents;
-
-    function _covenants() internal view virtual returns (ICovenants);
 
     /// @inheritdoc IVehicle
     function consent(address target, bytes calldata data, bool agreed) external {
         // slither-disable-next-line unused-return
-        _covenants().kindOf(target, data);
+        ICovenants(covenants).kindOf(target, data);
         bytes32 callId = _callId(target, data);
         bool isOffice = false;
         for (uint256 i = 0; i <= uint256(type(Office).max); ++i) {
@@ -62,15 +62,11 @@ abstract contract Consents is IVehicle, Authorised {
         for (uint256 i = 0; i <= uint256(type(Office).max); ++i) {
             delete _consents[callId][Office(i)];
         }
-        address[] memory agents = _covenants().lenderAgents();
-        for (uint256 i = 0; i < agents.length; ++i) {
-            delete _agentConsents[callId][agents[i]];
-        }
     }
 
     /// @inheritdoc IVehicle
     function readyAt(address target, bytes calldata data) public view returns (uint256) {
-        return _covenants().readyAt(target, data);
+        return ICovenants(covenants).readyAt(target, data);
     }
 
     /// @inheritdoc IVehicle
@@ -84,7 +80,7 @@ abstract contract Consents is IVehicle, Authorised {
             Consent storage stored = _consents[callId][office];
             return _holds(stored.account, office) ? _unlessLapsed(stored) : given;
         }
-        address[] memory agents = _covenants().lenderAgents();
+        address[] memory agents = ICovenants(covenants).lenderAgents();
         for (uint256 i = 0; i < agents.length; ++i) {
             given = _unlessLapsed(_agentConsents[callId][agents[i]]);
             if (!given.agreed) break;
@@ -104,7 +100,7 @@ abstract contract Consents is IVehicle, Authorised {
             (isMember,) = IAuthority(authority()).hasRole(Powers.over(Powers.TRUSTEE, clusterId), account);
             return isMember;
         }
-        address[] memory agents = _covenants().lenderAgents();
+        address[] memory agents = ICovenants(covenants).lenderAgents();
         for (uint256 i = 0; i < agents.length; ++i) {
             if (agents[i] == account) return true;
         }

@@ -16,7 +16,7 @@ import {CallKind, ICovenants} from "./ICovenants.sol";
 import {IFacility} from "./IFacility.sol";
 import {ILendingVault, LendingLimit} from "./ILendingVault.sol";
 import {IOffering} from "./IOffering.sol";
-import {Consent, Hardware, IVehicle, NOTICE, Office, RoutineLimits, SILENCE} from "./IVehicle.sol";
+import {Consent, Delivery, Hardware, IVehicle, NOTICE, Office, RoutineLimits, SILENCE} from "./IVehicle.sol";
 
 /// @notice See ICovenants.
 contract Covenants is ICovenants {
@@ -245,6 +245,10 @@ contract Covenants is ICovenants {
     function firstFloorUsd6() external view returns (uint256) {
         uint256 firstEpoch = _firstEpoch();
         Hardware memory hardware = VEHICLE.hardware();
+        Delivery memory delivery = VEHICLE.delivery();
+        // GPUs can still be paid for during the auction, and a vote can remove some that were.
+        uint32 paid = delivery.isComplete ? delivery.recordedGpus : hardware.plannedGpus;
+        if (paid > hardware.acceptedGpus) hardware.acceptedGpus = paid;
         uint256 bookUsd6 =
             Collateral.valueDown(hardware, _specIn(firstEpoch).depreciationLifeSeconds, firstEpoch);
         return Math.max(bookUsd6 - bookUsd6 / 4, Math.ceilDiv(hardware.pricePaidUsd6, 10));

@@ -224,7 +224,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @inheritdoc IFacility
     function mayEnforce(address account, uint256 waitSeconds) external view returns (bool) {
         if (!IDENTITIES.canSend(account)) return false;
-        return account == agent() || (4 * balanceOf(account) > totalSupply() && _isLate(waitSeconds));
+        uint256 quarter = agent() == address(0) ? 0 : totalSupply() / 4;
+        return account == agent() || (balanceOf(account) > quarter && _isLate(waitSeconds));
     }
 
     // ------------------------------------------------------------------ lending
@@ -269,6 +270,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         _loan = loan_;
         _mint(receiver, shares);
         address payee = _payee();
+        if (!IDENTITIES.canSend(payee)) revert Facility_InvalidPayee(payee);
         emit Deposit(caller, receiver, assets, shares);
         emit Lent(payee, assets, loan_.lentUsd6);
         if (refinanced == address(0)) return _take(caller, payee, assets);

@@ -150,6 +150,8 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         for (uint256 i = 0; i < wallets.length; ++i) {
             if (wallets[i] == sponsor) return Exclusion.Sponsor;
             if (_holds(Powers.OPERATOR, wallets[i])) return Exclusion.Operator;
+            // The thief of a lost wallet could declare it related.
+            if (!IHoldingRules(IDENTITIES).canSend(wallets[i])) continue;
             if (RELATED.isRelatedIn(clusterId, wallets[i], epoch)) return Exclusion.Related;
         }
         return Exclusion.None;

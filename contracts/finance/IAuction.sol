@@ -75,7 +75,7 @@ interface IAuction {
     error Auction_NothingToWithdraw(address bidder);
 
     /// @notice Open an auction whose first bid has just been sent here. Caller: the Vehicle, in `windUp`, but not
-    ///         in the 7 days after such an auction expired.
+    ///         in the 7 days after an auction expired.
     function open(address bidder, uint256 bidUsd6, ProceedsKind kind, bytes32 document) external;
 
     /// @notice Open an auction because `facility` is in default. The caller makes the first bid, which can be zero, and

@@ -158,6 +158,8 @@ interface ILendingVault is IFacility, IERC4626 {
     error Facility_Frozen(address account);
     /// @notice `account` was not recovered in the cluster's share.
     error Facility_NotRecovered(address account);
+    /// @notice Raised by the holding rules, for a blocked wallet.
+    error ERC7943CannotSend(address account);
     error Facility_NotTheAgent(address account, address agent);
     /// @notice A cash sweep would leave the more junior `facility` nothing, and so put it in default.
     error Facility_OwedBehind(address facility);

@@ -161,7 +161,7 @@ interface IOffering {
     /// @notice Funding was opened already, or the cluster is unknown.
     error Offering_NotProposed(ClusterId clusterId);
     /// @notice `payee` is zero, or money paid to it would be lost: the Offering, the Vehicle or a facility of the
-    ///         cluster.
+    ///         cluster; in `release`, a blocked wallet.
     error Offering_InvalidPayee(address payee);
     /// @notice The registrar has not opened the cluster's funding, or it is over.
     error Offering_NotInFunding(ClusterId clusterId);

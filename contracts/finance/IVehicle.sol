@@ -104,7 +104,7 @@ struct Consent {
 ///         removed during it, or if it became more than MAX_EXTRA_EPOCHS longer than `testEpochs`.
 ///
 ///         **Delivery.** `goLive` postpones the Offering's `deliverBy` by DISPUTE_MARGIN_SECONDS. The Offering pays for
-///         every test that passes before then, also if the payee is about to be replaced.
+///         every test that passes before then, and the payee cannot change meanwhile.
 ///         Shares stay locked until all GPUs are paid for, or `deliverBy` has passed.
 ///
 /// @dev Assumes that the registrar compared the code of Vehicle, Covenants, Auction, governor and facilities with the
@@ -183,6 +183,8 @@ interface IVehicle {
     error Vehicle_TestRunning(uint32 epoch, uint32 lastEpoch);
     /// @notice Reports are over a week behind, so the next routine change is possible at `readyAt`.
     error Vehicle_ReportsBehind(uint256 readyAt);
+    /// @notice The payee cannot change between `goLive` and the end of the delivery.
+    error Vehicle_DeliveryRunning();
     error Vehicle_NotAnOffice(address caller);
     /// @notice The Vehicle never sends `selector` to `target`.
     error Vehicle_CallNotAllowed(address target, bytes4 selector);
@@ -258,8 +260,8 @@ interface IVehicle {
     ///         | a facility        | `open`                                              |
     function consent(address target, bytes calldata data, bool agreed) external;
 
-    /// @notice Make a call that the offices have consented to, once. Anyone can call. Before a change of payee, it ends
-    ///         a test that is complete, and pays the old payee what is due, unless the stablecoin refuses that.
+    /// @notice Make a call that the offices have consented to, once. Anyone can call. Before a change of payee, it
+    ///         pays the old one what is due, unless the stablecoin refuses that or its wallet is blocked.
     function act(address target, bytes calldata data) external returns (bytes memory answer);
 
     /// @notice Open the auction of the cluster, for a sale or a total loss. The price is the first bid. It is taken from

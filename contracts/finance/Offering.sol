@@ -389,6 +389,7 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         amountUsd6 = due - released;
         sale.releasedUsd6 = uint64(due);
         address payee = sale.payee;
+        if (!IHoldingRules(IDENTITIES).canSend(payee)) revert Offering_InvalidPayee(payee);
         emit MoneyReleased(clusterId, payee, amountUsd6, due);
         STABLECOIN.safeTransfer(payee, amountUsd6);
     }

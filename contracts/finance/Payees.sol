@@ -12,7 +12,7 @@ library Payees {
     error Payees_Frozen(address share, address owner);
 
     /// @notice The payee that `owner` set in `share`; for a recovered wallet, the replacement's payee. Reverts while
-    ///         either wallet is completely frozen, and for a blocked wallet that is not yet recovered in `share`.
+    ///         either wallet is completely frozen, and for a blocked payee, or owner that is not yet recovered there.
     function payeeOf(IClusterShare share, address owner) internal view returns (address payee) {
         address frozen;
         (payee, frozen) = find(share, owner);
@@ -25,8 +25,9 @@ library Payees {
             if (share.getFrozenTokens(owner) == FROZEN_WHOLE) return (address(0), owner);
             address successor = share.successorOf(owner);
             if (successor == address(0)) {
-                // A wallet that was recovered in another cluster is lost here too.
-                return share.canSend(owner) ? (share.payeeOf(owner), address(0)) : (address(0), owner);
+                // A wallet that was recovered in another cluster is lost here too, also as somebody's payee.
+                payee = share.canSend(owner) ? share.payeeOf(owner) : owner;
+                return share.canSend(payee) ? (payee, address(0)) : (address(0), payee);
             }
             owner = successor;
         }

@@ -81,8 +81,6 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     IERC20 public immutable STABLECOIN;
 
     /// @inheritdoc IVehicle
-    address public immutable covenants;
-    /// @inheritdoc IVehicle
     address public immutable auction;
 
     uint32 private _maxTariffUsd6PerKwh;
@@ -230,7 +228,7 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         external
         onlyPower(Powers.TRUSTEE, clusterId)
     {
-        _covenants().checkRoutine(spec);
+        ICovenants(covenants).checkRoutine(spec);
         REGISTRY.scheduleSpec(clusterId, fromEpoch, spec);
     }
 
@@ -300,12 +298,16 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     /// @inheritdoc IVehicle
     function act(address target, bytes calldata data) external nonReentrant returns (bytes memory answer) {
         if (bytes4(data) == IOffering.changePayee.selector) {
-            // What the payee has earned is not its successor's. Each call reverts if there is nothing to do. Neither
-            // can be made to fail by too little gas: what follows needs more than the 64th part that would be left.
-            // slither-disable-start unused-return
-            try this.accept() {} catch {}
-            try OFFERING.release(clusterId) {} catch {}
-            // slither-disable-end unused-return
+            if (_test.epoch != 0 && !_delivery.isComplete) revert Vehicle_DeliveryRunning();
+            // What the payee has earned is not its successor's, unless it cannot be paid. Too little gas cannot make
+            // this fail: what follows needs more than the 64th part that would be left.
+            // slither-disable-next-line unused-return
+            try OFFERING.release(clusterId) {}
+            catch (bytes memory refusal) {
+                if (bytes4(refusal) == ReentrancyGuardReentrantCall.selector) {
+                    revert ReentrancyGuardReentrantCall();
+                }
+            }
         }
         bytes32 callId = _spendConsents(target, data);
         emit CallMade(callId, msg.sender, target, data);
@@ -415,11 +417,6 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     /// @inheritdoc IVehicle
     function isPayeeChanging() external pure returns (bool) {
         return false;
-    }
-
-    /// @inheritdoc Consents
-    function _covenants() internal view override returns (ICovenants) {
-        return ICovenants(covenants);
     }
 
     function _isSold() private view returns (bool) {

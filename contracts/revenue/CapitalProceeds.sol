@@ -182,9 +182,10 @@ contract CapitalProceeds is ICapitalProceeds, ReentrancyGuardTransient {
             if (successor == address(0)) break;
             owner = successor;
         }
-        // A wallet that was recovered in another cluster is lost here too.
-        if (!share.canSend(owner)) revert CapitalProceeds_Frozen(clusterId, owner);
-        return share.payeeOf(owner);
+        // A wallet that was recovered in another cluster is lost here too, also as somebody's payee.
+        address payee = share.canSend(owner) ? share.payeeOf(owner) : owner;
+        if (!share.canSend(payee)) revert CapitalProceeds_Frozen(clusterId, payee);
+        return payee;
     }
 
     // ------------------------------------------------------------------ views

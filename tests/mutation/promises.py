@@ -31,10 +31,15 @@ MUTANTS = (
     ),
     ("finance/Auction", "if (unpaidUsd6 != 0)", "if (false)", "left short"),
     ("finance/Facility", "(refinanced.isInDefault() ||", "(false ||", "in part"),
-    ("finance/Vehicle", "try OFFERING.release(clusterId) {} catch {}", "", "cannot collect"),
-    ("revenue/CapitalProceeds", "if (!share.canSend(owner))", "if (false)", "lost wallet"),
+    (
+        "finance/Vehicle",
+        "try OFFERING.release(clusterId)",
+        "try OFFERING.soldUsd6(clusterId)",
+        "cannot collect",
+    ),
+    ("revenue/CapitalProceeds", "if (!share.canSend(payee))", "if (false)", "lost wallet"),
 )
-"""For each promise: the contract, a text and its replacement, and a part of the expected message."""
+"""For each promise: the contract, a text and its replacement, and a part of the message."""
 
 
 def main() -> None:

@@ -5,6 +5,7 @@ import {Powers} from "../../../contracts/access/Powers.sol";
 import {Facility} from "../../../contracts/finance/Facility.sol";
 import {IAuction} from "../../../contracts/finance/IAuction.sol";
 import {IFacility, LoanTerms} from "../../../contracts/finance/IFacility.sol";
+import {Exclusion} from "../../../contracts/finance/IHolderGovernor.sol";
 import {ILendingVault, LendingLimit} from "../../../contracts/finance/ILendingVault.sol";
 import {IOffering} from "../../../contracts/finance/IOffering.sol";
 import {Charter, IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
@@ -268,6 +269,65 @@ contract HoldersPromisesTest is PromisesFixture {
         _decide(address(vehicle), _sale(2_000_000e6));
     }
 
+    function test_attack__sale_by_vote_resets_the_falling_floor__lenders_have_their_turn_first() external {
+        _borrow(senior, PRINCIPAL, LENDER);
+        _warp(time + 61 days);
+        _enforce(senior, LENDER, 0);
+        _fail();
+        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_TooEarly.selector, time + 7 days));
+        vm.prank(address(vehicle));
+        vehicle.windUp(BUYER, 0, ProceedsKind.Sale, 0);
+    }
+
+    function test_attack__vote_removes_gpus_that_were_paid_for__the_floor_stays() external {
+        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
+        spec.gpuCount = 1;
+        _decide(
+            address(registry),
+            abi.encodeCall(registry.scheduleSpec, (cluster, uint32(time / 1 hours + 170), spec))
+        );
+        _report(180, 1);
+        vehicle.accept();
+        require(_test(1) && vehicle.hardware().acceptedGpus == 1 && auction.floorUsd6() > 1_900_000e6);
+    }
+
+    function test_attack__lost_wallet_is_somebodys_payee__gets_nothing() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        for (uint256 i = 0; i < 2; ++i) {
+            vm.prank(i == 0 ? BOB : LENDER);
+            share.setPayee(ALICE);
+        }
+        _recover(cluster, ALICE);
+        _fund(BUYER, address(vehicle), 2_000_000e6);
+        _decide(address(vehicle), _sale(2_000_000e6));
+        _warp(auction.lot().endsAt);
+        auction.close();
+        vm.expectRevert(
+            abi.encodeWithSelector(ICapitalProceeds.CapitalProceeds_Frozen.selector, cluster, ALICE)
+        );
+        capital.claimCapital(cluster, BOB);
+        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_Frozen.selector, ALICE));
+        senior.claim(LENDER);
+    }
+
+    function test_attack__lost_wallet_is_the_suppliers__gets_neither_escrow_nor_loan() external {
+        _recoverElsewhere(_admit(SUPPLIER));
+        vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_InvalidPayee.selector, SUPPLIER));
+        offering.release(cluster);
+        _report(14 * 24, GPUS);
+        require(vehicle.accept());
+        _open(senior, PRINCIPAL, SUPPLIER, LENDER);
+        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_InvalidPayee.selector, SUPPLIER));
+        senior.deposit(PRINCIPAL, LENDER);
+    }
+
+    function test_attack__thief_declares_the_lost_wallet_related__its_heir_keeps_its_vote() external {
+        _recover(cluster, ALICE);
+        vm.prank(ALICE);
+        related.declare(cluster, ALICE, 0, 0);
+        require(governor.exclusionOf(HEIR) == Exclusion.None);
+    }
+
     function test_attack__trustee_sweeps_cash_to_starve_a_junior_loan__is_refused() external {
         _borrow(senior, 600_000e6, LENDER);
         _open(spare, 600_000e6, SUPPLIER, FRIEND);
@@ -346,7 +406,6 @@ contract LendersPromisesTest is PromisesFixture {
         _expectMissing(Office.LeadAgent, address(registry), data);
         _consent(LENDER, address(registry), data);
         vehicle.act(address(registry), data);
-        require(vehicle.consentOf(address(registry), data, Office.LeadAgent).givenAt == 0, "not spent");
     }
 
     function test_higherCost__loan_has_just_over_five_percent__needs_its_yes_too() external {
@@ -382,6 +441,8 @@ contract LendersPromisesTest is PromisesFixture {
         _expectMissing(Office.LeadAgent, address(registry), data);
         _warp(time + 200 days);
         _refuseEnforce(LENDER);
+        _refuseEnforce(RIVAL);
+        _enforce(senior, FRIEND, 0);
     }
 
     function test_agent__any_transfers__is_the_largest_lender(uint256 seed) external {
@@ -538,13 +599,37 @@ contract SuppliersPromiseTest is PromisesFixture {
     }
 
     function test_fault__everybody_changes_the_payee_as_the_test_ends__the_supplier_is_paid_first() external {
-        vehicle.act(address(offering), _deliverWhileThePayeeChanges());
+        bytes memory change = _deliverWhileThePayeeChanges();
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_DeliveryRunning.selector));
+        vehicle.act(address(offering), change);
+        vehicle.accept();
+        vehicle.act(address(offering), change);
         require(offering.termsOf(cluster).payee == FRIEND && offering.releasableUsd6(cluster) == 0);
         require(usd.balanceOf(SUPPLIER) == 1_280_000e6);
     }
 
+    /// @dev The Offering calls every cluster's issuer while it is locked.
+    function test_attack__payee_is_changed_inside_a_call_of_the_offering__is_refused() external {
+        bytes memory change = _deliverWhileThePayeeChanges();
+        vehicle.accept();
+        bytes memory locked = abi.encodeWithSignature("ReentrancyGuardReentrantCall()");
+        vm.mockCallRevert(address(offering), abi.encodeCall(offering.release, (cluster)), locked);
+        vm.expectRevert(locked);
+        vehicle.act(address(offering), change);
+    }
+
+    function test_floor__gpus_can_still_be_paid_for__counts_them_until_the_deadline() external {
+        _install(16);
+        _report(168, 16);
+        require(vehicle.accept() && auction.floorUsd6() > 1_900_000e6);
+        _warp(SETTLES);
+        vehicle.recordDelivery();
+        require(auction.floorUsd6() / 10_000e6 == 45, "not a quarter of the GPUs");
+    }
+
     function test_fault__caller_sends_little_gas__cannot_skip_the_payment(uint256 gas) external {
         bytes memory change = _deliverWhileThePayeeChanges();
+        vehicle.accept();
         (bool done,) = address(vehicle).call{gas: _bound(gas, 50_000, 600_000)}(
             abi.encodeCall(vehicle.act, (address(offering), change))
         );
@@ -561,6 +646,7 @@ contract SuppliersPromiseTest is PromisesFixture {
 
     function test_changePayee__supplier_blacklisted__its_new_wallet_is_paid() external {
         bytes memory change = _deliverWhileThePayeeChanges();
+        vehicle.accept();
         usd.blacklist(SUPPLIER);
         vehicle.act(address(offering), change);
         require(offering.release(cluster) == 640_000e6 && usd.balanceOf(FRIEND) == 640_000e6);

@@ -163,6 +163,7 @@ contract PromisesHandler is PromisesWorld {
         } else if (call == Call.HigherCost) {
             _watchLendersYes(call);
         }
+        _keeps(4, call <= Call.FairLoan, "a loan is too large, too dear or due too fast");
     }
 
     function _watchLendersYes(Call call) private {
@@ -280,7 +281,8 @@ contract PromisesHandler is PromisesWorld {
     function _noteAuction(bool isForced, uint256 bidUsd6) private {
         Notes storage notes = _notes();
         uint256 left = Math.saturatingSub(life, time - notes.liveAt / 1 hours * 1 hours);
-        uint256 bookUsd6 = HARDWARE_USD6 * notes.acceptedGpus * left / (GPUS * uint256(life));
+        uint256 gpus = vehicle.delivery().isComplete ? notes.acceptedGpus : GPUS;
+        uint256 bookUsd6 = HARDWARE_USD6 * gpus * left / (GPUS * uint256(life));
         notes.floorUsd6 = Math.max(bookUsd6 * 3 / 4, HARDWARE_USD6 / 10);
         if (notes.lowerFloorUsd6 != 0 && time < notes.openedAt + 60 days) {
             notes.floorUsd6 = notes.lowerFloorUsd6;

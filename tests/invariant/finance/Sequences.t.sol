@@ -61,6 +61,7 @@ contract SequencesTest is OwnersFixture {
         _repay(senior, 2_000_000e6);
         _warp(auction.lot().endsAt + 14 days);
         auction.expire();
+        _warp(time + 7 days);
         _windUp(1_000_000e6);
         _close();
         require(capital.proceeds(cluster).receivedUsd6 == 1_000_000e6 - TESTED_USD6 - _escrowUsd6());

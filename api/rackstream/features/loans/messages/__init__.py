@@ -99,6 +99,7 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NoGpuSet": (
         "The GPUs’ serial numbers are not registered for the cluster’s first hour, epoch {epoch}."
     ),
+    "Vehicle_DeliveryRunning": "The supplier of a live cluster stays until its delivery has ended.",
     "Vehicle_ReportsBehind": "Reports are a week behind: the next change is possible at {readyAt}.",
     "Vehicle_NotRoutine": (
         "This change needs the consent of the offices, and the holders’ vote if they have one. The"
