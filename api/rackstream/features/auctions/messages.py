@@ -63,7 +63,7 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
             yield f"Loan {rank} is in default: its agent can run `rackstream auction enforce`."
     if sale.stage(now) is Stage.BIDDING:
         yield f"The next bid is at least {price(sale.min_bid_usd6)}."
-    if sale.division is not None:
+    if sale.division is not None and not sale.is_below_floor:
         name = "The price paid" if sale.is_sold else "The leading bid would pay"
         yield f"{name} {describe_division(sale.division)}."
     if appraisal := sale.appraisal:

@@ -161,9 +161,10 @@ async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) 
 async def _terms(platform: Platform, sale: Sale, bid_usd6: int, document: bytes) -> list[str]:
     block = (await platform.client.block()).number
     parts = await divide_price(platform, sale.vehicle, sale.cluster_id, bid_usd6, block)
+    wins = f"If it wins, it pays about {describe_division(parts)}."
     return [
         _BINDING,
-        f"If it wins, it pays about {describe_division(parts)}.",
+        "This bid is below the floor, and cannot win." if bid_usd6 < sale.floor_usd6 else wins,
         "Machines and legal title pass outside the chain, by the terms of sale with the SHA-256"
         f" {document.hex()}.",
     ]

@@ -103,6 +103,11 @@ class Sale:
         """0 if the release has none, or no sale is at stake."""
         return self.appraisal.fair_usd6 if self.appraisal and self.appraisal.is_floor else 0
 
+    @property
+    def is_below_floor(self) -> bool:
+        """Whether an auction is running whose leading bid cannot buy the cluster."""
+        return self.lot is not None and self.lot.bid_usd6 < self.floor_usd6
+
     def stage(self, now: int) -> Stage:
         if self.lot is None:
             return Stage.SOLD if self.is_sold else Stage.NONE
@@ -110,7 +115,7 @@ class Sale:
             return Stage.CURED
         if now < self.lot.ends_at:
             return Stage.BIDDING
-        if self.lot.bid_usd6 < self.floor_usd6:
+        if self.is_below_floor:
             return Stage.FAILED
         return Stage.CLOSING if now < self.lot.ends_at + CLOSING_SECONDS else Stage.OVERDUE
 

@@ -206,12 +206,16 @@ def of_votes(votes: Votes, now: int) -> Iterator[Notice]:
 
 
 def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
-    stage = sale.stage(now)
+    stage, floor = sale.stage(now), sale.floor_usd6
+    action = _see(cluster.id, "See the bids", "/auction", "auction view")
+    if stage is Stage.FAILED or (stage is Stage.NONE and sale.number and floor):
+        lowest = f"is {dollars(floor)}" if stage is Stage.NONE else "is a quarter lower"
+        text = f"The last auction of this cluster sold nothing: the next one’s floor {lowest}."
+        yield Notice(Kind.FAILED_AUCTION, Weight.WARNING, cluster.id, text, action, key=sale.number)
     if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):
         return
     bid = dollars(sale.bids[0].amount_usd6)
     each = describe_per_share(sale.division, cluster.share.supply if cluster.share else 0)
-    action = _see(cluster.id, "See the bids", "/auction", "auction view")
     if sale.lot is None:
         text = (
             f"This cluster was sold for {bid} and earns nothing more: its lenders get"
@@ -221,11 +225,9 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
         return
     ends = sale.lot.ends_at if stage is Stage.BIDDING else None
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
-    text = (
-        f"This cluster is being auctioned{until}: a sale ends its income, and the leading bid of"
-        f" {bid} would leave holders {each}."
-    )
-    if sale.lot.bid_usd6 < sale.floor_usd6:
-        text += f" But nothing is sold below the floor of {dollars(sale.floor_usd6)}."
+    outcome = f"and the leading bid of {bid} would leave holders {each}"
+    if sale.is_below_floor:
+        outcome = f"but needs a bid of {dollars(floor)}, the floor, and only {bid} is bid"
+    text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."
     since = sale.bids[-1].at
     yield Notice(Kind.AUCTION, Weight.ALERT, cluster.id, text, action, ends, since, sale.number)

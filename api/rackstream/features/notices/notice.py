@@ -25,6 +25,7 @@ class Kind(StrEnum):
     LATE_LOAN = "Late loan"
     DEFAULT = "In default"
     AUCTION = "Being auctioned"
+    FAILED_AUCTION = "Auction failed"
     SOLD = "Sold"
     RETIRED = "Retired"
     FAILED_OFFERING = "Offering failed"

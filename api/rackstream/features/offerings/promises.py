@@ -161,8 +161,8 @@ class Figures:
         )
         payments = sum(loan.max_payment_usd6 for loan in self.loans if not loan.is_spare)
         return {
-            2: f"Here it starts at {dollars(high)} if all GPUs are accepted, and falls to"
-            f" {dollars(low)} as they age.",
+            2: f"Here the first floor is {dollars(high)} with all GPUs accepted and new, and falls"
+            f" to {dollars(low)} as they age.",
             3: caps,
             4: f"Here all loans together need at most {dollars(payments)} in 30 days."
             if self.loans

@@ -28,6 +28,7 @@ def enforced(terminal, owned, life, get, relayer, holder):
     days_later(70)
     assert "A loan of this cluster is in default" in get("/cluster/1")[0].text
     assert "Its agent can" in terminal.refused(line, holder)
+    assert "below the floor, and cannot win" in terminal.run(f"{line} --dry-run", relayer).stderr
     assert "You lead with $50,000.00" in terminal.ok(line, relayer)
     assert "opened this auction already" in terminal.ok(line, relayer)
     return owned
@@ -75,13 +76,24 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
 def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(
     terminal, enforced, keep, get
 ):
+    def notices():
+        found = get("/v1/clusters/1/notices")[0].json()["notices"]
+        return {notice["kind"]: notice["text"] for notice in found}
+
     floor = int(terminal.json("auction view 1")["appraisal"]["fairUsd6"])
-    assert f"The floor is {dollars(floor)}" in text_of(get("/cluster/1/auction")[0].text)
+    page = text_of(get("/cluster/1/auction")[0].text)
+    assert f"The floor is {dollars(floor)}" in page
+    # A bid that cannot win pays nobody.
+    assert "To holders" not in page
+    assert "would pay" not in terminal.ok("auction view 1")
+    assert f"needs a bid of {dollars(floor)}" in notices()["auction"]
     days_later(30)
 
     assert terminal.json("auction view 1")["stage"] == "failed"
+    assert "a quarter lower" in notices()["failed-auction"]
     assert keep(AuctionTasks)[0] == ["expire-auction"]
     assert int(terminal.json("auction view 1")["appraisal"]["fairUsd6"]) == floor - floor // 4
+    assert f"floor is {dollars(floor - floor // 4)}" in notices()["failed-auction"]
 
 
 def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(

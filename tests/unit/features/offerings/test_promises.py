@@ -27,7 +27,7 @@ def test_promises_of__each_release__says_what_it_keeps_or_lacks():
 
     newest = contract_releases.newest().name
     assert "Lacks" not in told(newest)
-    assert "starts at $1,920,000.00 if all GPUs are accepted, and falls to $256,000.00" in told(
+    assert "is $1,920,000.00 with all GPUs accepted and new, and falls to $256,000.00" in told(
         newest
     )
     assert told(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10") == 2

@@ -103,7 +103,7 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     promises = offering.json()["promises"]
 
     assert "only after the holders’ yes" in promises["holders"][0]["text"]
-    assert "starts at $225,000.00" in promises["holders"][1]["text"]
+    assert "first floor is $225,000.00" in promises["holders"][1]["text"]
     assert (offers.json()["promises"], loans.json()["promises"]) == (
         promises["holders"],
         promises["lenders"],
