@@ -12,7 +12,7 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
 from rackstream.types import LOCAL_CHAIN_ID
-from tests.browser.conftest import DESKTOP, chromium_path, follow
+from tests.browser.conftest import AGREES, DESKTOP, chromium_path, follow
 from tests.browser.test_pages import check_looks
 from tests.e2e.conftest import ROOT
 
@@ -67,6 +67,7 @@ async def vote_and_enforce(up, port, web, records):
             visit.page.set_default_timeout(PATIENCE_MS)
             await visit.page.expose_binding("answerWallet", visit.answer)
             await visit.page.add_init_script("window.walletNames = ['Test wallet'];")
+            await visit.page.add_init_script(AGREES)
             await visit.page.add_init_script(path=ROOT / "tests" / "browser" / "wallet.js")
             platform = Platform(client, deployments.load(records, LOCAL_CHAIN_ID))
             await dismiss_operator(visit, up, platform)
@@ -87,7 +88,7 @@ async def dismiss_operator(visit, up, platform):
     visit.days_later(3)
     await visit.open(holder, f"/portfolio/{holder.address}")
     await check_looks(page, "portfolio-votes")
-    await follow(page.get_by_role("link", name="Vote in cluster 1"))
+    await follow(page.get_by_role("link", name="See the proposal, and vote"))
     await visit.press("Vote for", "votes count: for")
     await expect(page.locator(".proposal dd").first).to_have_text("400,000")
     await check_looks(page, "votes")
@@ -108,18 +109,18 @@ async def enforce_and_outbid(visit, platform):
     page, lender, rival = visit.page, dev_accounts.LENDERS[0], dev_accounts.HOLDERS[1]
     coin, minter = platform.contract("TestUsd"), dev_accounts.account(dev_accounts.DEPLOYER).address
     for bidder in (lender, rival):
-        mint = to_hex(coin.encode("mint", bidder.address, 200_000 * 10**6))
+        mint = to_hex(coin.encode("mint", bidder.address, 500_000 * 10**6))
         call = {"from": minter, "to": coin.address, "data": mint}
         rpc(visit.port, "eth_sendTransaction", call)
     # Lending ends, then the grace period, then a large lender's wait.
     visit.days_later(200)
 
     await visit.open(lender, "/cluster/1/auction")
-    await page.get_by_label("Your first bid").fill("30,000")
-    await visit.press("Enforce", "You lead with $30,000.00")
+    await page.get_by_label("your first bid").fill("30,000")
+    await visit.press("Force the sale", "You lead with $30,000.00")
     await visit.open(rival, "/cluster/1/auction")
-    await page.get_by_label("Your bid in dollars").fill("180,000")
-    await visit.press("Bid", "You lead with $180,000.00")
+    await page.get_by_label("Your bid in dollars").fill("450,000")
+    await visit.press("Bid", "You lead with $450,000.00")
     await expect(page.locator("#bids tbody tr")).to_have_count(2)
     await check_looks(page, "auction")
     await visit.open(lender, "/cluster/1/auction")
