@@ -227,17 +227,19 @@ contract Covenants is ICovenants {
             }
         }
         address[] memory facilities = VEHICLE.facilities();
-        bool isAhead = true;
+        (bool isAhead, bool isAuction) = (true, IAuction(VEHICLE.auction()).isRunning());
         for (uint256 i = 0; i < facilities.length; ++i) {
             address other = facilities[i];
             if (other == msg.sender) isAhead = false;
             if (other == refinanced || (refinanced != address(0) && !isAhead)) continue;
             if (IFacility(other).isInDefault()) return (0, LendingLimit.InDefault);
             if (isAhead && IFacility(other).isSwept()) return (0, LendingLimit.SweptAhead);
+            // A loan that stays ahead can default again in a second, and the sale then closes below the new one.
+            if (isAuction && IFacility(other).debtUsd6() != 0) return (0, LendingLimit.AuctionRunning);
         }
-        // Refinancing is repayment. Neither a dispute nor an auction stops it, since the old lender could start one.
+        // Refinancing is repayment. The old lender cannot stop it by a dispute or an auction.
         if (refinanced != address(0)) return (IFacility(refinanced).debtUsd6(), LendingLimit.RefinancedDebt);
-        if (IAuction(VEHICLE.auction()).isRunning()) return (0, LendingLimit.AuctionRunning);
+        if (isAuction) return (0, LendingLimit.AuctionRunning);
         return Collateral.lendableDown(VEHICLE, REGISTRY, ORACLE, id);
     }
 
@@ -247,8 +249,7 @@ contract Covenants is ICovenants {
         Hardware memory hardware = VEHICLE.hardware();
         Delivery memory delivery = VEHICLE.delivery();
         // GPUs can still be paid for during the auction, and a vote can remove some that were.
-        uint32 paid = delivery.isComplete ? delivery.recordedGpus : hardware.plannedGpus;
-        if (paid > hardware.acceptedGpus) hardware.acceptedGpus = paid;
+        hardware.acceptedGpus = delivery.isComplete ? delivery.deliveredGpus : hardware.plannedGpus;
         uint256 bookUsd6 =
             Collateral.valueDown(hardware, _specIn(firstEpoch).depreciationLifeSeconds, firstEpoch);
         return Math.max(bookUsd6 - bookUsd6 / 4, Math.ceilDiv(hardware.pricePaidUsd6, 10));

@@ -224,7 +224,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @inheritdoc IFacility
     function mayEnforce(address account, uint256 waitSeconds) external view returns (bool) {
         if (!IDENTITIES.canSend(account)) return false;
-        uint256 quarter = agent() == address(0) ? 0 : totalSupply() / 4;
+        uint256 quarter = _isLate(365 days) ? 0 : totalSupply() / 4;
         return account == agent() || (balanceOf(account) > quarter && _isLate(waitSeconds));
     }
 

@@ -80,7 +80,8 @@ interface IAuction {
 
     /// @notice Open an auction because `facility` is in default. The caller makes the first bid, which can be zero, and
     ///         pays as in `bid`. Caller: the facility's agent, or a lender with more than a quarter of its vault shares
-    ///         once the payments are LENDER_WAIT_SECONDS beyond the grace period. A blocked wallet cannot call.
+    ///         once the payments are LENDER_WAIT_SECONDS beyond the grace period, and any lender after a year. A
+    ///         blocked wallet cannot call.
     function enforce(address facility, uint256 bidUsd6) external;
 
     /// @notice Bid at least `minBidUsd6`, before `endsAt`. Bidding then stays open for at least EXTENSION_SECONDS. The

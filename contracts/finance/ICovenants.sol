@@ -58,7 +58,7 @@ interface ICovenants {
 
     /// @notice Three quarters of book value, and at least a tenth of the hardware's price; rounded up. Book value is
     ///         the price of the accepted GPUs, written off evenly over the life that the cluster went live with. All
-    ///         GPUs count that the Offering has paid for, or can still pay for.
+    ///         GPUs count that ever passed, or that the Offering can still pay for.
     function firstFloorUsd6() external view returns (uint256);
 
     /// @notice The Offering's current payee. It receives every loan for hardware.

@@ -55,7 +55,7 @@ interface IFacility is ITranche {
     function refinances() external view returns (address);
 
     /// @notice Whether `account` is not blocked, and is the agent, or has more than a quarter of the vault shares while
-    ///         payments are `waitSeconds` later than the grace period allows. Without an agent, any share will do.
+    ///         payments are `waitSeconds` later than the grace period allows. After a year, any share will do.
     function mayEnforce(address account, uint256 waitSeconds) external view returns (bool);
 
     /// @notice Principal and interest owed now, less all that the Waterfall has assigned, booked or not. Rounded up.

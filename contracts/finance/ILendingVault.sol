@@ -76,7 +76,7 @@ enum LendingLimit {
     SpecScheduled,
     /// A facility is in default. For a refinancing, only those count that stay ahead of it.
     InDefault,
-    /// The cluster is being sold.
+    /// The cluster is being sold. Only its first loan that is owed money can then be refinanced.
     AuctionRunning,
     /// Before release 0.5.0: sponsor and TRUSTEE have agreed on a new payee.
     PayeeChanging,
@@ -95,7 +95,7 @@ enum LendingLimit {
 ///         sold.
 ///
 ///         **Refinancing.** If the payee is a more senior facility, deposits repay it, up to its debt. Total debt does
-///         not rise, so the limits of oracle, hardware and auction do not apply. Lending ends with the deposit that
+///         not rise, so the limits of oracle and hardware do not apply. Lending ends with the deposit that
 ///         leaves less than a dollar to repay. A loan that is in default or swept takes no smaller deposit. The debt
 ///         grows by the second: `deposit(type(uint256).max, …)` lends exactly what is lendable, if that is approved.
 ///

@@ -24,8 +24,8 @@ struct Hardware {
 }
 
 /// @notice How much of the hardware the Offering pays for.
-/// @param deliveredGpus The most GPUs that a test accepted before `deliverBy`.
-/// @param recordedGpus Those that the Offering knows of. Since release 0.5.0: all of them.
+/// @param deliveredGpus The most GPUs that a test accepted.
+/// @param recordedGpus Of those, GPUs that passed before `deliverBy`, and that the Offering pays for.
 /// @param isComplete Whether missing GPUs can no longer cause a refund, and the charter's lock-ups are in force.
 struct Delivery {
     uint32 deliveredGpus;
@@ -261,7 +261,7 @@ interface IVehicle {
     function consent(address target, bytes calldata data, bool agreed) external;
 
     /// @notice Make a call that the offices have consented to, once. Anyone can call. Before a change of payee, it
-    ///         pays the old one what is due, unless the stablecoin refuses that or its wallet is blocked.
+    ///         pays the old one what is due, and reverts if that fails.
     function act(address target, bytes calldata data) external returns (bytes memory answer);
 
     /// @notice Open the auction of the cluster, for a sale or a total loss. The price is the first bid. It is taken from

@@ -261,8 +261,9 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         gpus = Math.min(gpus, _hardware.plannedGpus);
         _hardware.acceptedGpus = uint32(gpus);
         _hardware.passedAt = uint40(Epochs.endOf(reading.epoch));
+        if (gpus > _delivery.deliveredGpus) _delivery.deliveredGpus = uint32(gpus);
         if (gpus > _delivery.recordedGpus && _isSold()) {
-            (_delivery.deliveredGpus, _delivery.recordedGpus) = (uint32(gpus), uint32(gpus));
+            _delivery.recordedGpus = uint32(gpus);
             OFFERING.recordAccepted(id, gpus);
         }
         _recordDelivery();
@@ -299,15 +300,9 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     function act(address target, bytes calldata data) external nonReentrant returns (bytes memory answer) {
         if (bytes4(data) == IOffering.changePayee.selector) {
             if (_test.epoch != 0 && !_delivery.isComplete) revert Vehicle_DeliveryRunning();
-            // What the payee has earned is not its successor's, unless it cannot be paid. Too little gas cannot make
-            // this fail: what follows needs more than the 64th part that would be left.
+            // What the payee has earned is not its successor's.
             // slither-disable-next-line unused-return
-            try OFFERING.release(clusterId) {}
-            catch (bytes memory refusal) {
-                if (bytes4(refusal) == ReentrancyGuardReentrantCall.selector) {
-                    revert ReentrancyGuardReentrantCall();
-                }
-            }
+            if (OFFERING.releasableUsd6(clusterId) != 0) OFFERING.release(clusterId);
         }
         bytes32 callId = _spendConsents(target, data);
         emit CallMade(callId, msg.sender, target, data);

@@ -33,8 +33,8 @@ MUTANTS = (
     ("finance/Facility", "(refinanced.isInDefault() ||", "(false ||", "in part"),
     (
         "finance/Vehicle",
-        "try OFFERING.release(clusterId)",
-        "try OFFERING.soldUsd6(clusterId)",
+        "OFFERING.releasableUsd6(clusterId) != 0",
+        "false",
         "cannot collect",
     ),
     ("revenue/CapitalProceeds", "if (!share.canSend(payee))", "if (false)", "lost wallet"),

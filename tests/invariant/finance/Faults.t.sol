@@ -126,7 +126,7 @@ contract FaultsTest is OwnersFixture {
         _report(TEST_EPOCHS, GPUS);
         _warp(SETTLES);
         require(vehicle.accept());
-        _expectDelivery(0, 0, true);
+        _expectDelivery(GPUS, 0, true);
         require(offering.refund(cluster, ALICE) == 320_000e6);
     }
 

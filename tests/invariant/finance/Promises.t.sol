@@ -439,7 +439,9 @@ contract LendersPromisesTest is PromisesFixture {
         _refuseConsent(LENDER, data);
         _refuseConsent(FRIEND, data);
         _expectMissing(Office.LeadAgent, address(registry), data);
-        _warp(time + 200 days);
+        _warp(time + 400 days);
+        _refuseEnforce(FRIEND);
+        _warp(time + 12 days);
         _refuseEnforce(LENDER);
         _refuseEnforce(RIVAL);
         _enforce(senior, FRIEND, 0);
@@ -531,6 +533,18 @@ contract LendersPromisesTest is PromisesFixture {
         _expectLendable(junior, senior.debtUsd6(), LendingLimit.RefinancedDebt);
     }
 
+    function test_attack__small_loan_ahead_is_cured_for_a_second__nobody_refinances_behind_it() external {
+        _borrow(junior, 1_100_000e6, LENDER);
+        _borrow(senior, 20e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _open(spare, PRINCIPAL, address(junior), RIVAL);
+        _repay(senior, 5e6);
+        _expectLendable(spare, 0, LendingLimit.AuctionRunning);
+        _repay(senior, 20e6);
+        _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
+    }
+
     function test_windUp__loan_in_default__must_still_repay_it() external {
         _borrow(senior, 1_000_000e6, LENDER);
         _warp(time + 100 days);
@@ -608,14 +622,24 @@ contract SuppliersPromiseTest is PromisesFixture {
         require(usd.balanceOf(SUPPLIER) == 1_280_000e6);
     }
 
-    /// @dev The Offering calls every cluster's issuer while it is locked.
-    function test_attack__payee_is_changed_inside_a_call_of_the_offering__is_refused() external {
+    function test_attack__offices_block_the_suppliers_wallet_to_redirect_its_money__its_heir_is_paid()
+        external
+    {
         bytes memory change = _deliverWhileThePayeeChanges();
         vehicle.accept();
-        bytes memory locked = abi.encodeWithSignature("ReentrancyGuardReentrantCall()");
-        vm.mockCallRevert(address(offering), abi.encodeCall(offering.release, (cluster)), locked);
-        vm.expectRevert(locked);
+        _recoverElsewhere(_admit(SUPPLIER));
+        vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_InvalidPayee.selector, SUPPLIER));
         vehicle.act(address(offering), change);
+        _recover(cluster, SUPPLIER);
+        vehicle.act(address(offering), change);
+        require(usd.balanceOf(HEIR) == 640_000e6);
+    }
+
+    function test_floor__gpus_pass_after_the_deadline__count() external {
+        _install(GPUS);
+        _report(168, GPUS);
+        _warp(SETTLES);
+        require(vehicle.accept() && vehicle.delivery().recordedGpus == 0 && auction.floorUsd6() > 1_800_000e6);
     }
 
     function test_floor__gpus_can_still_be_paid_for__counts_them_until_the_deadline() external {
@@ -627,29 +651,12 @@ contract SuppliersPromiseTest is PromisesFixture {
         require(auction.floorUsd6() / 10_000e6 == 45, "not a quarter of the GPUs");
     }
 
-    function test_fault__caller_sends_little_gas__cannot_skip_the_payment(uint256 gas) external {
-        bytes memory change = _deliverWhileThePayeeChanges();
-        vehicle.accept();
-        (bool done,) = address(vehicle).call{gas: _bound(gas, 50_000, 600_000)}(
-            abi.encodeCall(vehicle.act, (address(offering), change))
-        );
-        require(usd.balanceOf(SUPPLIER) == (done ? 1_280_000e6 : 640_000e6));
-    }
-
     function test_fault__change_of_payee_is_never_made__the_money_is_due_at_once() external {
         _deliverWhileThePayeeChanges();
         require(vehicle.accept() && !vehicle.isPayeeChanging());
         require(offering.releasableUsd6(cluster) == 640_000e6);
         _warp(SETTLES);
         require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
-    }
-
-    function test_changePayee__supplier_blacklisted__its_new_wallet_is_paid() external {
-        bytes memory change = _deliverWhileThePayeeChanges();
-        vehicle.accept();
-        usd.blacklist(SUPPLIER);
-        vehicle.act(address(offering), change);
-        require(offering.release(cluster) == 640_000e6 && usd.balanceOf(FRIEND) == 640_000e6);
     }
 }
 

@@ -230,13 +230,14 @@ contract WaysOutTest is FinanceFixture {
         _isEmpty();
     }
 
-    function test_payee_blacklisted__after_delivery__another_payee_is_paid_after_the_deadline() external {
+    function test_payee_blacklisted__after_delivery__its_money_waits_for_it() external {
         _sell();
         _install(GPUS);
         _test(GPUS);
         usd.blacklist(SUPPLIER);
-        _warp(DELIVER_BY);
-        _name(address(0x5021));
+        _warp(SETTLES);
+        require(offering.refundableUsd6(cluster, address(0xA11CE)) == 0);
+        usd.unBlacklist(SUPPLIER);
         require(offering.release(cluster) == 1_280_000e6);
         _isEmpty();
     }

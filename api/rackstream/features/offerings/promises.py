@@ -127,14 +127,16 @@ NOT_PROMISED: Final = {
     "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve, or"
     " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
     " transfer agent together can move shares in 7 days. The registrar can exclude voters and"
-    " replace the cluster’s contracts. Undeclared friends vote. An operator that withholds income"
-    " can cause a default. A lost wallet gets income until it is frozen, and can delegate its votes"
-    " until it is recovered here.",
+    " replace the cluster’s contracts. Undeclared friends vote. Costs that a vote has raised are"
+    " paid before you, from income and from a sale. An operator that withholds income can cause a"
+    " default. A lost wallet keeps its offices, gets income until it is frozen, and can delegate its"
+    " votes until it is recovered here.",
     "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
     " ends enforcement.",
-    "supplier": "The part of the price that loans were to finance. That the trustee registers the"
-    " GPUs and goes live: until then, a vote can replace you. The registrar can replace the"
+    "supplier": "The part of the price that loans were to finance. That the GPUs pass: trustee and"
+    " operator register and run them, and a vote can remove them. Until the cluster is live, a vote"
+    " can replace you; afterwards, nobody can replace a stolen key. The registrar can replace the"
     " cluster’s contracts, which stops payment.",
 }
 _UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)

@@ -65,7 +65,10 @@ def test_read__file_with_an_offering__has_the_contracts_terms(tmp_path):
         "lockedUntilDay": [parse_utc("2031-01-01") // DAY, 0, 0],
         "excludesCountries": True,
     }
-    assert cluster.offering.loans == (LoanLimits(100_000 * USD, 1_200), LoanLimits(50_000 * USD, 0))
+    assert cluster.offering.loans == (
+        LoanLimits(100_000 * USD, 1_200, payment_bps=376),
+        LoanLimits(50_000 * USD, 0, payment_bps=278),
+    )
 
 
 @pytest.mark.parametrize(
