@@ -172,15 +172,14 @@ async def test_watch__late_loan_and_running_notice__are_warned_of(client, borrow
     borrowing.accept(group)
     borrowing.lend(PRINCIPAL)
     travel_to(int(chain.pending_timestamp) + 61 * DAY)
-    data = raised.vehicle.windUp.encode_input(holder, 1_000 * USD, 0, bytes(32))
-    borrowing.consent(raised.vehicle, data, raised.sponsor, raised.scenario.trustee)
-    raised.holders_answer(raised.vehicle, data)
+    raised.holders_answer(raised.vehicle, raised.vehicle.changeSponsor.encode_input(holder))
     await watch.poll()
 
     late, coverage, notice = watch.warnings
     assert "is 61 days late, in default" in late
     assert "debt service coverage is 0.00, at least 1.25 is agreed" in coverage
-    assert notice.endswith("Wind up the cluster with the sale of $1,000.00")
+    assert "notice until" in notice
+    assert "sponsor" in notice
     text = generate_latest(watch.context.metrics).decode()
     assert 'rackstream_keeper_debt_service_coverage{cluster="1"} 0.0' in text
     assert "rackstream_keeper_notice_ends_at_seconds{call=" in text

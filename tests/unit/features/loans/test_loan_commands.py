@@ -70,7 +70,7 @@ def test_fund__terms_in_words_first__the_supplier_has_the_money(terminal, opened
     assert "repaid over 12 periods of 30 days" in shown
     assert "largest payment if all is lent: $8,8" in shown
     assert "the largest lender acts for the lenders" in shown
-    assert "The borrower names your agent" in shown
+    assert "The borrower names your agent" not in shown
     assert "already lent" not in result.stdout
     assert coin.balanceOf(supplier) - before == PRINCIPAL
     assert opened.facility.balanceOf(opened.lender) == PRINCIPAL
