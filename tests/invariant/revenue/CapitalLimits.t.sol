@@ -25,6 +25,10 @@ contract LyingShare {
     function getFrozenTokens(address) external pure returns (uint256) {}
     function successorOf(address) external pure returns (address) {}
 
+    function canSend(address) external pure returns (bool) {
+        return true;
+    }
+
     function payeeOf(address owner) external pure returns (address) {
         return owner;
     }
