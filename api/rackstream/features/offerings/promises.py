@@ -129,8 +129,8 @@ NOT_PROMISED: Final = {
     " transfer agent together can move shares in 7 days. The registrar can exclude voters and"
     " replace the cluster’s contracts. Undeclared friends vote. Costs that a vote has raised are"
     " paid before you, from income and from a sale. An operator that withholds income can cause a"
-    " default. A lost wallet keeps its offices, gets income until it is frozen, and can delegate its"
-    " votes until it is recovered here.",
+    " default. A lost wallet keeps its offices, gets income until it is frozen, and can delegate"
+    " its votes until it is recovered here.",
     "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
     " ends enforcement.",
