@@ -321,14 +321,14 @@ async def test_report__chain_restarted__resumes(world):
     await world.move_to(epoch_end(epoch))
     await asyncio.to_thread(world.anvil.checkpoint)
     await asyncio.to_thread(world.anvil.stop)
-
-    async def is_unready() -> bool:
-        return not await world.is_ready(world.reporters[0])
-
-    await world.until(is_unready, "not ready without its chain")
     first, *rest = epoch_batches(world.stage, epoch)
-    refused = await world.post(world.reporters[0], first.to_json())
-    assert refused.status_code == 503
+
+    async def is_refused() -> bool:
+        # `/readyz` asks the node itself. Batches are accepted until the next poll has failed.
+        return (await world.post(world.reporters[0], first.to_json())).status_code == 503
+
+    await world.until(is_refused, "refusing batches without its chain")
+    assert not await world.is_ready(world.reporters[0])
     await asyncio.to_thread(world.anvil.start)
     await world.send([first, *rest])
     await assert_counted_once(world, epoch)
