@@ -248,6 +248,7 @@ async def test_financing_examples__in_the_documentation__look_like_answers(
     data = raised.offering.changePayee.encode_input(1, borrowing.lender)
     borrowing.consent(raised.offering, data, raised.sponsor)
     borrowing.consent(raised.offering, data, borrowing.scenario.trustee, borrowing.lender)
+    raised.holders_answer(raised.offering, data)
     for path in ("/v1/offerings", "/v1/offerings/{clusterId}", "/v1/clusters/{id}/loans"):
         answer = await server.get(path.format(clusterId=1, id=1))
 
