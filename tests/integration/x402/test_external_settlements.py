@@ -374,6 +374,8 @@ async def test_refund__block_removed_by_reorganisation__is_sent_again(market, da
     market.node.rpc("evm_mine")
     assert await careful.credit() == before + MOST - 150
     market.node.rpc("evm_revert", snapshot)
+    # The fork that wins is longer. A shorter chain looks like a node that lags.
+    market.node.rpc("anvil_mine", hex(3))
     assert await careful.credit() == before
     async with asyncio.timeout(30):
         while await careful.refunds.owed_usd6():
