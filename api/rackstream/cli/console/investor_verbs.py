@@ -170,7 +170,7 @@ class InvestorConsole:
 
     @_verb("outlook(1, rent_change=-15)")
     def outlook(self, cluster_id: int, **own: object) -> Result:
-        """What $1,000 returns if rents stay flat or fall.
+        """The return on $1,000 if rents stay flat or fall.
 
         `price`, `rent` and `resale` in dollars, and `utilisation` and `rent_change` in per cent,
         replace the assumptions.

@@ -276,7 +276,7 @@ class LifeModel:
 
 
 class Month(NamedTuple):
-    """What the GPUs do until a payday. `energy_wh` is that of each hour. With rent in advance,
+    """The GPUs' work until a payday. `energy_wh` is that of each hour. With rent in advance,
     customers pay another amount than the month has earned."""
 
     hours: int

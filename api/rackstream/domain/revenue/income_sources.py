@@ -1,4 +1,4 @@
-"""Who paid a cluster in the last 30 days, set against the work of its GPUs.
+"""A cluster's income of the last 30 days by payer, set against the work of its GPUs.
 
 A payment is related if its payer was declared so, or if an officer of the cluster buys inference or
 a lease. What an officer pays in directly is income from outside: it counts, but is shown apart.

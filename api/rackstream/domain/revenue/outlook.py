@@ -1,4 +1,4 @@
-"""What a cluster's shares pay until the end of its hardware's life, under stated assumptions.
+"""A cluster's payouts to holders until the end of its hardware's life, under stated assumptions.
 
 1. Each month of 730 hours earns rent × utilisation × GPU-hours. The rent changes after each month.
 2. The exact model divides it between operator, lenders, reserve and holders.
