@@ -57,8 +57,10 @@ async def shared(
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def world(shared: World) -> AsyncIterator[World]:
-    """Four reporters, which run before and after each test."""
+    """A chain and four reporters, which run before and after each test."""
     yield shared
+    if not shared.anvil.is_alive():
+        await asyncio.to_thread(shared.anvil.start)
     for reporter in shared.reporters:
         if not reporter.is_alive:
             reporter.start()
@@ -322,12 +324,15 @@ async def test_report__chain_restarted__resumes(world):
     await asyncio.to_thread(world.anvil.checkpoint)
     await asyncio.to_thread(world.anvil.stop)
     first, *rest = epoch_batches(world.stage, epoch)
+    # A reporter accepts batches until a poll has failed, and then acknowledges them again. One from
+    # the future is never stored, so it can be used to wait for that poll.
+    early = epoch_batches(world.stage, Epoch(epoch + 1))[-1].to_json()
 
-    async def is_refused() -> bool:
-        # `/readyz` asks the node itself. Batches are accepted until the next poll has failed.
-        return (await world.post(world.reporters[0], first.to_json())).status_code == 503
+    async def has_noticed() -> bool:
+        return (await world.post(world.reporters[0], early)).status_code == 503
 
-    await world.until(is_refused, "refusing batches without its chain")
+    await world.until(has_noticed, "a failed poll")
+    assert (await world.post(world.reporters[0], first.to_json())).status_code == 503
     assert not await world.is_ready(world.reporters[0])
     await asyncio.to_thread(world.anvil.start)
     await world.send([first, *rest])
