@@ -61,6 +61,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     /// @dev The floor of the newest auction. If that failed, one that opens before `_lowerUntil` starts lower.
     uint256 private _floorUsd6;
     uint256 private _lowerUntil;
+    bool private _wasEnforced;
     uint256 private _lendersTurnUntil;
 
     constructor(IWaterfall waterfall, ICapitalProceeds capital, IERC20 stablecoin) {
@@ -101,7 +102,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         if (isRunning()) revert Auction_AlreadyRunning(count);
         if (!VEHICLE.canRetire()) revert Auction_NotForSale();
         _checkSale(facility, bidUsd6, false);
-        (_floorUsd6, _lowerUntil) = (floorUsd6(), 0);
+        (_floorUsd6, _lowerUntil, _wasEnforced) = (floorUsd6(), 0, facility != address(0));
         Lot storage running = _lot;
         (running.endsAt, running.kind) = (uint40(block.timestamp + BIDDING_SECONDS), kind);
         (running.facility, running.document) = (facility, document);
@@ -242,7 +243,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         uint256 expiresAt = _endsAt();
         (address bidder, uint256 bidUsd6) = (_lot.bidder, _lot.bidUsd6);
         // An enforced sale that cannot close must end: small bids could keep it open, and block other sales.
-        if (_lot.facility == address(0) || _hasDefault()) {
+        if (!_isCured()) {
             if (bidUsd6 < _floorUsd6) _lowerUntil = expiresAt + BIDDING_SECONDS;
             else expiresAt += CLOSING_SECONDS;
             if (block.timestamp < expiresAt) revert Auction_TooEarly(expiresAt);
@@ -254,12 +255,15 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         emit AuctionExpired(count, bidder, bidUsd6);
     }
 
-    function _hasDefault() private view returns (bool found) {
+    /// @dev Whether the newest auction was enforced, and no facility is in default any more.
+    function _isCured() private view returns (bool) {
+        if (!_wasEnforced) return false;
         address[] memory facilities = VEHICLE.facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
             IFacility facility = IFacility(facilities[i]);
-            if (_isInDefault(facility, facility.debtUsd6())) return true;
+            if (_isInDefault(facility, facility.debtUsd6())) return false;
         }
+        return true;
     }
 
     function _isInDefault(IFacility facility, uint256 debtUsd6) private view returns (bool) {
@@ -281,7 +285,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     /// @inheritdoc IAuction
     function floorUsd6() public view returns (uint256) {
         if (isRunning()) return _floorUsd6;
-        if (block.timestamp < _lowerUntil) return _floorUsd6 - _floorUsd6 / 4;
+        if (block.timestamp < _lowerUntil && !_isCured()) return _floorUsd6 - _floorUsd6 / 4;
         return ICovenants(VEHICLE.covenants()).firstFloorUsd6();
     }
 

@@ -67,7 +67,6 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     uint8 private constant STABLECOIN_DECIMALS = 6;
     uint256 private constant BPS = LoanLib.BPS;
     uint256 private constant INDEX_FRACTION_BITS = 72;
-    uint256 private constant FROZEN_WHOLE = type(uint64).max;
     uint256 private constant PERIODS_PER_WORD = 15;
     uint256 private constant POINT_BITS = LoanLib.POINT_BITS;
 
@@ -270,10 +269,12 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         _loan = loan_;
         _mint(receiver, shares);
         address payee = _payee();
-        if (!IDENTITIES.canSend(payee)) revert Facility_InvalidPayee(payee);
         emit Deposit(caller, receiver, assets, shares);
         emit Lent(payee, assets, loan_.lentUsd6);
-        if (refinanced == address(0)) return _take(caller, payee, assets);
+        if (refinanced == address(0)) {
+            if (!IDENTITIES.canSend(payee) || _isFrozen(payee)) revert Facility_InvalidPayee(payee);
+            return _take(caller, payee, assets);
+        }
         _take(caller, address(this), assets);
         IERC20(asset()).forceApprove(refinanced, assets);
         // It takes all: its lending has ended, and `lendable` is at most its debt.
@@ -454,11 +455,15 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
 
     /// @inheritdoc ERC20
     function _update(address from, address to, uint256 amount) internal override {
-        if (from != address(0) && SHARE.getFrozenTokens(from) == FROZEN_WHOLE) revert Facility_Frozen(from);
+        if (from != address(0) && _isFrozen(from)) revert Facility_Frozen(from);
         _move(from, to, amount, false);
         // The facility's own rules have passed, so the share's can only refuse the country.
         (Refusal refusal, uint256 country) = _refusalOf(address(SHARE), to, 0);
         if (refusal != Refusal.None) revert IMoveRefusals.HoldingRules_CountryExcluded(to, uint16(country));
+    }
+
+    function _isFrozen(address account) private view returns (bool) {
+        return SHARE.getFrozenTokens(account) == Payees.FROZEN_WHOLE;
     }
 
     function _refusalOf(address rulesOf, address to, uint256 amount) private view returns (Refusal, uint256) {

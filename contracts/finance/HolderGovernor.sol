@@ -10,18 +10,20 @@ import {
 import {GovernorVotes} from "@openzeppelin/contracts/governance/extensions/GovernorVotes.sol";
 import {Governor} from "@openzeppelin/contracts/governance/Governor.sol";
 import {IVotes} from "@openzeppelin/contracts/governance/utils/IVotes.sol";
+import {Bytes} from "@openzeppelin/contracts/utils/Bytes.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {IAuthority} from "../access/interfaces/IAuthority.sol";
 import {Powers} from "../access/Powers.sol";
 import {IHoldingRules} from "../compliance/interfaces/IHoldingRules.sol";
 import {IIdentityRegistry} from "../compliance/interfaces/IIdentityRegistry.sol";
 import {Epochs} from "../libraries/Epochs.sol";
-import {IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
+import {OperatingCost} from "../libraries/OperatingCost.sol";
+import {ClusterSpec, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
 import {IRelatedParties} from "../registry/interfaces/IRelatedParties.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Exclusion, IHolderGovernor} from "./IHolderGovernor.sol";
 import {IOffering, OfferingState} from "./IOffering.sol";
-import {IVehicle} from "./IVehicle.sol";
+import {IVehicle, RoutineLimits} from "./IVehicle.sol";
 
 /// @notice The system's contracts, as the Vehicles of all releases name them.
 interface IVehicleSystem {
@@ -44,6 +46,9 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
     uint256 public constant QUORUM_BPS = 2000;
     uint256 public constant PROPOSAL_BPS = 100;
 
+    /// @notice A vote can raise the highest cost, and the reserve's share, to this multiple of what was offered.
+    uint256 public constant MAX_RAISE = 2;
+
     uint256 private constant BPS = 10_000;
 
     /// @inheritdoc IHolderGovernor
@@ -55,6 +60,10 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
     address public immutable IDENTITIES;
     IRelatedParties public immutable RELATED;
     IOffering public immutable OFFERING;
+    IClusterRegistry private immutable REGISTRY;
+
+    /// @dev A Vehicle before release 0.4.0 does not tell its caps, and its sponsor has no limits.
+    bool private immutable HAS_CAPS;
 
     /// @param vehicle_ The issuer of the cluster, constituted or not. The cluster's share must be registered.
     constructor(IVehicleSystem vehicle_, ClusterId clusterId_)
@@ -70,7 +79,9 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         }
         (vehicle, clusterId) = (address(vehicle_), clusterId_);
         (AUTHORITY, IDENTITIES) = (vehicle_.authority(), vehicle_.IDENTITIES());
-        (RELATED, OFFERING) = (vehicle_.RELATED(), vehicle_.OFFERING());
+        (RELATED, OFFERING, REGISTRY) = (vehicle_.RELATED(), vehicle_.OFFERING(), vehicle_.REGISTRY());
+        // slither-disable-next-line low-level-calls
+        (HAS_CAPS,) = vehicle.staticcall(abi.encodeCall(IVehicle.routineLimits, ()));
     }
 
     /// @dev No proposal could pay it out again.
@@ -102,6 +113,7 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         // Checked last, when the three lists are known to be equally long.
         for (uint256 i = 0; i < targets.length; ++i) {
             _checkCall(targets[i], bytes4(calldatas[i]), values[i]);
+            if (HAS_CAPS && targets[i] == vehicle) _checkConsent(calldatas[i]);
         }
     }
 
@@ -110,6 +122,43 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         bool isAllowed = (target == vehicle && selector == IVehicle.consent.selector)
             || (target == address(this) && selector == IHolderGovernor.requestTrustee.selector);
         if (!isAllowed || value != 0) revert HolderGovernor_CallNotAllowed(target, selector, value);
+    }
+
+    /// @dev What passes here passes at any later time too, so the execution needs no second check.
+    function _checkConsent(bytes memory call) private view {
+        (address target, bytes memory data, bool agreed) =
+            abi.decode(Bytes.slice(call, 4), (address, bytes, bool));
+        if (!agreed || target != address(REGISTRY)) return;
+        (,, ClusterSpec memory spec) = abi.decode(Bytes.slice(data, 4), (ClusterId, uint32, ClusterSpec));
+        // slither-disable-next-line unused-return
+        (ClusterSpec memory offered,) = REGISTRY.specAt(clusterId, 0);
+        RoutineLimits memory caps = IVehicle(vehicle).routineLimits();
+        if (spec.gpuCount < caps.maxGpus && !IVehicle(vehicle).delivery().isComplete) {
+            revert HolderGovernor_GpusNotDelivered(spec.gpuCount, caps.maxGpus);
+        }
+        (uint256 cost, uint256 limit) =
+            (_maxHourlyCostUp(spec, caps), MAX_RAISE * _maxHourlyCostUp(offered, caps));
+        if (cost > limit) revert HolderGovernor_CostTooHigh(cost, limit);
+        limit = MAX_RAISE * offered.reserveShareBps;
+        if (spec.reserveShareBps > limit) revert HolderGovernor_ReserveTooHigh(spec.reserveShareBps, limit);
+    }
+
+    /// @dev In 10⁻⁶ dollars. A value below its cap counts as the cap, since the TRUSTEE can raise it alone.
+    function _maxHourlyCostUp(ClusterSpec memory spec, RoutineLimits memory caps)
+        private
+        pure
+        returns (uint256)
+    {
+        OperatingCost.Terms memory terms = OperatingCost.Terms({
+            gpuCount: uint32(Math.max(spec.gpuCount, caps.maxGpus)),
+            gpuMaxPowerWatts: spec.gpuMaxPowerWatts,
+            pueBps: spec.pueBps,
+            tariffUsd6PerKwh: uint32(Math.max(spec.tariffUsd6PerKwh, caps.maxTariffUsd6PerKwh)),
+            contractedRateUsd6PerGpuHour: uint32(
+                Math.max(spec.contractedRateUsd6PerGpuHour, caps.maxContractedRateUsd6PerGpuHour)
+            )
+        });
+        return Math.ceilDiv(OperatingCost.maximum(terms, Epochs.EPOCH_SECONDS), OperatingCost.SCALE);
     }
 
     /// @inheritdoc IHolderGovernor

@@ -30,7 +30,8 @@ struct Lot {
 ///         4. Otherwise anyone calls `expire`, and the leading bid can be withdrawn.
 ///
 ///         **The floor** is `ICovenants.firstFloorUsd6` at the opening. An auction fails if it ends below its floor.
-///         One that opens within BIDDING_SECONDS of that end has three quarters of its floor, rounded up.
+///         One that opens within BIDDING_SECONDS of that end has three quarters of its floor, rounded up, unless the
+///         failed one was enforced and no facility is in default any more.
 ///
 ///         **A sale leaves a facility short only if it is enforced, and that facility or a more senior one is in
 ///         default.** Opening and closing both check this, after distributing the cluster's income. Interest accrues

@@ -139,7 +139,8 @@ interface ILendingVault is IFacility, IERC4626 {
     /// @notice `term` is `value`, outside [`minimum`, `maximum`].
     error Facility_TermOutOfRange(string term, uint256 value, uint256 minimum, uint256 maximum);
     error Facility_ZeroAddress();
-    /// @notice `payee` is neither the Offering's payee nor a more senior facility that can be refinanced.
+    /// @notice `payee` is neither the Offering's payee nor a more senior facility that can be refinanced. In a
+    ///         deposit: the Offering's payee is blocked, or completely frozen in the cluster's share.
     error Facility_InvalidPayee(address payee);
     /// @notice The facility is not a tranche of the cluster's Waterfall: nothing would repay the loan.
     error Facility_NotATranche(ClusterId clusterId);

@@ -161,7 +161,7 @@ interface IOffering {
     /// @notice Funding was opened already, or the cluster is unknown.
     error Offering_NotProposed(ClusterId clusterId);
     /// @notice `payee` is zero, or money paid to it would be lost: the Offering, the Vehicle or a facility of the
-    ///         cluster; in `release`, a blocked wallet that is not yet recovered in the cluster's share.
+    ///         cluster; in `release`, a wallet that is completely frozen, or blocked and not yet recovered, in the share.
     error Offering_InvalidPayee(address payee);
     /// @notice The registrar has not opened the cluster's funding, or it is over.
     error Offering_NotInFunding(ClusterId clusterId);

@@ -388,8 +388,11 @@ contract Offering is IOffering, Authorised, ReentrancyGuardTransient {
         if (due == released) revert Offering_NothingToRelease(clusterId);
         amountUsd6 = due - released;
         sale.releasedUsd6 = uint64(due);
-        address payee = Payees.successorOf(_shareOf(clusterId), sale.payee);
-        if (!IHoldingRules(IDENTITIES).canSend(payee)) revert Offering_InvalidPayee(payee);
+        IClusterShare share = _shareOf(clusterId);
+        address payee = Payees.successorOf(share, sale.payee);
+        if (!share.canSend(payee) || share.getFrozenTokens(payee) == Payees.FROZEN_WHOLE) {
+            revert Offering_InvalidPayee(payee);
+        }
         emit MoneyReleased(clusterId, payee, amountUsd6, due);
         STABLECOIN.safeTransfer(payee, amountUsd6);
     }

@@ -6,7 +6,7 @@ import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
 /// @notice Finds the recipient of an investor's or lender's money, by the rule of `ICapitalProceeds.claimCapital`.
 library Payees {
     /// @dev The frozen amount that marks a completely frozen wallet.
-    uint256 private constant FROZEN_WHOLE = type(uint64).max;
+    uint256 internal constant FROZEN_WHOLE = type(uint64).max;
 
     /// @notice `owner` is completely frozen in `share`, or blocked and not yet recovered there.
     error Payees_Frozen(address share, address owner);

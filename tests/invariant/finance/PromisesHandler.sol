@@ -69,7 +69,7 @@ contract PromisesHandler is PromisesWorld {
         for (uint256 i = 0; i < 2 + LENDERS; ++i) {
             address account = i == 0 ? vehicle.sponsor() : i == 1 ? TRUSTEE : _lender(i);
             uint256 choice = (seed >> 32 + 8 * i) % (i < 2 ? 12 : 4);
-            if (choice == 0 || (i >= 2 && call != Call.HigherCost && call != Call.LaterDelivery)) continue;
+            if (choice == 0 || (i >= 2 && (call < Call.HigherCost || call > Call.LaterDelivery))) continue;
             if (_try(account, address(vehicle), abi.encodeCall(vehicle.consent, (target, data, choice != 1))))
             {
                 _notes().hasAgreed[call][account] = choice != 1;
@@ -99,11 +99,12 @@ contract PromisesHandler is PromisesWorld {
         (address target, bytes memory data) = _call(call);
         (address[] memory targets, uint256[] memory values, bytes[] memory calldatas) =
             _calls(address(vehicle), abi.encodeCall(IVehicle.consent, (target, data, agreed)));
-        vm.prank(TRUSTEE);
-        uint256 id = governor.propose(targets, values, calldatas, string(abi.encode(time)));
+        bytes memory proposal =
+            abi.encodeCall(IGovernor.propose, (targets, values, calldatas, string(abi.encode(time))));
+        if (!_try(TRUSTEE, address(governor), proposal)) return require(call == Call.RuinousCost, "no vote");
         bytes32 description = keccak256(abi.encode(time));
         _warp(time + 3 days + 1);
-        bool isCarried = _count(id, seed);
+        bool isCarried = _count(governor.hashProposal(targets, values, calldatas, description), seed);
         _warp(time + 7 days);
         bytes32 before = _property();
         if (!_try(
@@ -284,7 +285,8 @@ contract PromisesHandler is PromisesWorld {
         uint256 gpus = vehicle.delivery().isComplete ? notes.acceptedGpus : GPUS;
         uint256 bookUsd6 = HARDWARE_USD6 * gpus * left / (GPUS * uint256(life));
         notes.floorUsd6 = Math.max(bookUsd6 * 3 / 4, HARDWARE_USD6 / 10);
-        if (notes.lowerFloorUsd6 != 0 && time < notes.openedAt + 60 days) {
+        bool isCured = notes.isForced && !_hasDefault(3);
+        if (notes.lowerFloorUsd6 != 0 && time < notes.openedAt + 60 days && !isCured) {
             notes.floorUsd6 = notes.lowerFloorUsd6;
         }
         (notes.openedAt, notes.isForced, notes.highestUsd6, notes.lowerFloorUsd6) =
@@ -432,6 +434,7 @@ contract PromisesHandler is PromisesWorld {
         (ClusterSpec memory spec,) = registry.specAt(cluster, type(uint32).max);
         (bool isAgent,) = authority.hasRole(Powers.over(Powers.TRANSFER_AGENT, cluster), FRIEND);
         _needsYes(Call.HigherCost, spec.contractedRateUsd6PerGpuHour > 350_000, "costs");
+        _keeps(3, spec.contractedRateUsd6PerGpuHour <= MAX_RATE_USD6, "a vote more than doubled the costs");
         _needsYes(Call.LaterDelivery, offering.termsOf(cluster).deliverBy != SETTLES, "delivery");
         _needsYes(Call.Refinance, spare.refinances() != address(0), "refinancing");
         _needsYes(Call.NewSupplier, _supplier() != SUPPLIER, "supplier");

@@ -16,6 +16,7 @@ enum Call {
     DismissOperator,
     NewOperator,
     HigherCost,
+    RuinousCost,
     LaterDelivery,
     NewSupplier,
     DeclareRelated,
@@ -36,6 +37,8 @@ enum Call {
 abstract contract PromisesWorld is OwnersFixture {
     uint256 internal constant HARDWARE_USD6 = 2_560_000e6;
     uint256 internal constant LENDERS = 6;
+    /// @dev The rate that doubles the cost at the caps.
+    uint32 internal constant MAX_RATE_USD6 = 880_000;
 
     /// @param yesAt When the holders' standing yes was executed; 0 if there is none.
     /// @param wasVoted Whether a call ever had a yes.
@@ -122,9 +125,10 @@ abstract contract PromisesWorld is OwnersFixture {
         if (call == Call.NewSponsor) {
             return (address(vehicle), abi.encodeCall(vehicle.changeSponsor, (ALICE)));
         }
-        if (call == Call.HigherCost) {
+        if (call == Call.HigherCost || call == Call.RuinousCost) {
             ClusterSpec memory spec = _spec();
-            (spec.gpuSetRoot, spec.contractedRateUsd6PerGpuHour) = (bytes32(uint256(2)), 3e6);
+            spec.gpuSetRoot = bytes32(uint256(2));
+            spec.contractedRateUsd6PerGpuHour = call == Call.HigherCost ? MAX_RATE_USD6 : 100e6;
             uint32 from = uint32((START + 300 days) / 1 hours);
             return (address(registry), abi.encodeCall(registry.scheduleSpec, (cluster, from, spec)));
         }

@@ -282,7 +282,9 @@ REVERTS: Final[Reverts] = {
     ),
     "Offering_NotTheVehicle": "Only the cluster’s Vehicle {expected} can do this, not {caller}.",
     "Offering_TermOutOfRange": "The term {term} is {value}, must be {minimum} to {maximum}.",
-    "Offering_InvalidPayee": "{payee} cannot be the payee: money paid to it would be lost.",
+    "Offering_InvalidPayee": (
+        "{payee} cannot be paid: it is frozen or lost, or not an account that can use the money."
+    ),
     "Offering_Short": "The stablecoin transferred only {received:usd} of {amountUsd6}.",
     "Offering_UnsupportedStablecoin": (
         "The stablecoin {stablecoin} has {decimals} decimals, must have {required}."

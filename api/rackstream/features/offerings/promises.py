@@ -58,7 +58,7 @@ PROMISES: Final = (
         "Silence is never a yes",
         "These need the holders’ yes: costs above the caps, delivery over 14 days late,"
         " refinancing, declaring a holder related, and a new supplier, sponsor, operator or"
-        " transfer agent.",
+        " transfer agent. No vote can more than double the capped costs or the reserve’s share.",
         "Sponsor and trustee can appoint a transfer agent, and with it take your shares in 7 days."
         " A vote takes 10. For a refinancing or a new operator, 90 days of silence count as yes.",
         "Sponsor and trustee can also change the running cost, the supplier, the delivery date, the"
@@ -127,17 +127,17 @@ NOT_PROMISED: Final = {
     "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve, or"
     " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
     " transfer agent together can move shares in 7 days. The registrar can exclude voters and"
-    " replace the cluster’s contracts. Undeclared friends vote. Costs that a vote has raised are"
-    " paid before you, from income and from a sale. An operator that withholds income can cause a"
-    " default. A lost wallet keeps its offices, gets income until it is frozen, and can delegate"
-    " its votes until it is recovered here.",
+    " replace the cluster’s contracts. Undeclared friends vote. An operator that withholds"
+    " income can cause a default, and its costs are paid before you, also from a sale. A lost"
+    " wallet keeps its offices, gets income until it is frozen, and can delegate its votes until"
+    " it is recovered here.",
     "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
     " ends enforcement.",
     "supplier": "The part of the price that loans were to finance. That the GPUs pass: trustee and"
-    " operator register and run them, and a vote can remove them. Until the cluster is live, a vote"
-    " can replace you; afterwards, nobody can replace a stolen key. The registrar can replace the"
-    " cluster’s contracts, which stops payment.",
+    " operator register and run them. Until the cluster is live, a vote can replace you. Trustee and"
+    " transfer agent can freeze your wallet, and recover it to another that is admitted as yours."
+    " The registrar can replace the cluster’s contracts, which stops payment.",
 }
 _UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)
 _LOST_WALLET: Final = 10

@@ -128,8 +128,8 @@ REVERTS: Final[Reverts] = {
     "Facility_TermOutOfRange": _out_of_range,
     "Facility_ZeroAddress": "The zero address cannot be a loan’s payee, agent or Vehicle.",
     "Facility_InvalidPayee": (
-        "The loan cannot be paid to {payee}. Name the offering’s supplier, or to refinance, a more"
-        " senior loan whose lending has ended."
+        "The loan cannot be paid to {payee}. It goes to the offering’s supplier, unless that wallet"
+        " is frozen or lost, or it refinances a more senior loan whose lending has ended."
     ),
     "Facility_NotATranche": "The income of cluster {clusterId} would not repay this loan.",
     "Facility_TablePointTooHigh": (

@@ -40,7 +40,7 @@ REVERTS: Final[Reverts] = {
     "Auction_NotInDefault": "The loan {facility} is not in default, so no sale can be enforced.",
     "Auction_CannotEnforce": (
         "{caller} cannot enforce the loan {facility}. Its agent can. So can a lender with more than"
-        " a quarter of it, 90 days after the grace period."
+        " a quarter of it, 90 days after the grace period, and any lender after a year."
     ),
     "Auction_LendersUnpaid": (
         "The price leaves {debtUsd6} of the loan {facility} unpaid. A cluster is sold for less"
@@ -61,6 +61,17 @@ REVERTS: Final[Reverts] = {
     "HolderGovernor_CallNotAllowed": (
         "Holders cannot send this call to {target}. They can only answer a call of the Vehicle, or"
         " ask for another trustee."
+    ),
+    "HolderGovernor_CostTooHigh": (
+        "An hour of the cluster could cost {costUsd6}. A vote can allow at most {limitUsd6}, twice"
+        " its cost at the offering’s caps."
+    ),
+    "HolderGovernor_ReserveTooHigh": (
+        "The reserve would keep {shareBps} of the holders’ income. A vote can allow at most"
+        " {limitBps}, twice what was offered."
+    ),
+    "HolderGovernor_GpusNotDelivered": (
+        "A vote cannot lower the GPUs to {gpus} while the supplier can be paid for {plannedGpus}."
     ),
     "HolderGovernor_NoVotes": _no_votes,
     "GovernorAlreadyCastVote": "{voter} has already voted on this proposal.",

@@ -2,32 +2,16 @@
 pragma solidity 0.8.37;
 
 import {Powers} from "../../../contracts/access/Powers.sol";
-import {Facility} from "../../../contracts/finance/Facility.sol";
 import {IAuction} from "../../../contracts/finance/IAuction.sol";
 import {IFacility, LoanTerms} from "../../../contracts/finance/IFacility.sol";
 import {Exclusion} from "../../../contracts/finance/IHolderGovernor.sol";
 import {ILendingVault, LendingLimit} from "../../../contracts/finance/ILendingVault.sol";
 import {IOffering} from "../../../contracts/finance/IOffering.sol";
-import {Charter, IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
+import {IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
 import {ICapitalProceeds, ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
-import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
 import {vm} from "../Vm.sol";
-import {OwnersFixture} from "./OwnersFixture.sol";
-
-// The 18 faults of release 0.4.0, which SECURITY.md describes, and their relatives. Each attack fails.
-
-abstract contract PromisesFixture is OwnersFixture {
-    function _offices(address target, bytes memory data) internal {
-        _consent(SPONSOR, target, data);
-        _consent(TRUSTEE, target, data);
-    }
-
-    function _expectMissing(Office office, address target, bytes memory data) internal {
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_ConsentMissing.selector, office));
-        vehicle.act(target, data);
-    }
-}
+import {PromisesFixture} from "./PromisesFixture.sol";
 
 contract HoldersPromisesTest is PromisesFixture {
     function setUp() external {
@@ -236,6 +220,23 @@ contract HoldersPromisesTest is PromisesFixture {
         require(auction.floorUsd6() == covenants.firstFloorUsd6());
     }
 
+    function test_floor__cure_after_a_failed_auction__starts_again() external {
+        _borrow(senior, 20e6, FRIEND);
+        _warp(time + 61 days);
+        _enforce(senior, FRIEND, 0);
+        _fail();
+        require(auction.floorUsd6() < 1_400_000e6);
+        _repay(senior, 100e6);
+        require(auction.floorUsd6() == covenants.firstFloorUsd6());
+    }
+
+    function test_floor__sale_by_vote_fails__falls_without_a_default() external {
+        _decide(address(vehicle), _sale(0));
+        uint256 floor = auction.floorUsd6();
+        _fail();
+        require(auction.floorUsd6() == (3 * floor + 3) / 4);
+    }
+
     function test_floor__bid_at_the_floor_is_not_closed__does_not_fall() external {
         _borrow(senior, PRINCIPAL, LENDER);
         _warp(time + 61 days);
@@ -321,6 +322,19 @@ contract HoldersPromisesTest is PromisesFixture {
         senior.deposit(PRINCIPAL, LENDER);
     }
 
+    function test_attack__suppliers_key_is_stolen__a_freeze_keeps_the_money_for_its_heir() external {
+        _admit(SUPPLIER);
+        _open(senior, PRINCIPAL, SUPPLIER, LENDER);
+        vm.prank(AGENT);
+        enforcement.freeze(cluster, SUPPLIER, ALL, "stolen");
+        vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_InvalidPayee.selector, SUPPLIER));
+        offering.release(cluster);
+        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_InvalidPayee.selector, SUPPLIER));
+        senior.deposit(PRINCIPAL, LENDER);
+        _recoverFrozen(cluster, SUPPLIER);
+        require(offering.release(cluster) == 640_000e6 && usd.balanceOf(HEIR) == 640_000e6);
+    }
+
     function test_attack__thief_declares_the_lost_wallet_related__its_heir_keeps_its_vote() external {
         _recover(cluster, ALICE);
         vm.prank(ALICE);
@@ -346,317 +360,6 @@ contract HoldersPromisesTest is PromisesFixture {
         spare.sweepCash(true, 0);
         _lend(spare, FRIEND, 1e6);
         _borrow(junior, 1000e6, RIVAL);
-    }
-}
-
-contract LendersPromisesTest is PromisesFixture {
-    function setUp() external {
-        _build(false);
-        _deliver();
-    }
-
-    function _refuseEnforce(address caller) private {
-        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_CannotEnforce.selector, caller, senior));
-        vm.prank(caller);
-        auction.enforce(address(senior), 0);
-    }
-
-    function _higherCost() private returns (bytes memory data) {
-        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
-        spec.contractedRateUsd6PerGpuHour = 3e6;
-        data = abi.encodeCall(registry.scheduleSpec, (cluster, uint32(time / 1 hours + 1000), spec));
-        _offices(address(registry), data);
-        _consent(address(governor), address(registry), data);
-    }
-
-    function _refuseConsent(address caller, bytes memory data) private {
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_NotAnOffice.selector, caller));
-        _consent(caller, address(registry), data);
-    }
-
-    function test_fault__borrower_names_an_agent__only_the_lender_speaks() external {
-        _open(senior, PRINCIPAL, SUPPLIER, STRANGER);
-        require(senior.agent() == address(0));
-        _lend(senior, LENDER, PRINCIPAL);
-        _warp(time + 61 days);
-        _refuseEnforce(STRANGER);
-        _enforce(senior, LENDER, 0);
-    }
-
-    function test_fault__frozen_agent_names_a_thief__is_refused_and_the_heir_speaks() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        vm.prank(AGENT);
-        enforcement.freeze(cluster, LENDER, ALL, "stolen");
-        vm.expectRevert(abi.encodeWithSelector(ILendingVault.Facility_NotTheAgent.selector, STRANGER, LENDER));
-        vm.prank(LENDER);
-        senior.setAgent(STRANGER);
-        _recoverFrozen(cluster, LENDER);
-        senior.recover(LENDER);
-        senior.setAgent(HEIR);
-        _warp(time + 47 days);
-        _refuseEnforce(STRANGER);
-        _enforce(senior, HEIR, 0);
-    }
-
-    function test_fault__senior_loan_of_one_dollar__has_no_say_in_costs() external {
-        _borrow(junior, 1_180_000e6, LENDER);
-        _borrow(senior, 1e6, FRIEND);
-        bytes memory data = _higherCost();
-        _refuseConsent(FRIEND, data);
-        _expectMissing(Office.LeadAgent, address(registry), data);
-        _consent(LENDER, address(registry), data);
-        vehicle.act(address(registry), data);
-    }
-
-    function test_higherCost__loan_has_just_over_five_percent__needs_its_yes_too() external {
-        _borrow(senior, 50_000e6 + 1, FRIEND);
-        _borrow(junior, 950_000e6, LENDER);
-        bytes memory data = _higherCost();
-        _consent(LENDER, address(registry), data);
-        _expectMissing(Office.LeadAgent, address(registry), data);
-        _object(FRIEND, address(registry), data);
-        require(vehicle.consentOf(address(registry), data, Office.LeadAgent).account == FRIEND);
-        _repay(senior, 1);
-        vehicle.act(address(registry), data);
-    }
-
-    function test_higherCost__a_larger_lender_takes_over__the_old_yes_counts_no_longer() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        bytes memory data = _higherCost();
-        _consent(LENDER, address(registry), data);
-        vm.prank(LENDER);
-        senior.transfer(RIVAL, 500_000e6 + 1);
-        _expectMissing(Office.LeadAgent, address(registry), data);
-    }
-
-    function test_fault__agent_recovered_in_another_cluster__nobody_speaks_until_the_heir_does() external {
-        _borrow(senior, PRINCIPAL, LENDER);
-        vm.prank(LENDER);
-        senior.transfer(FRIEND, 1e6);
-        bytes memory data = _higherCost();
-        _consent(LENDER, address(registry), data);
-        _recoverElsewhere(LENDER);
-        _refuseConsent(LENDER, data);
-        _refuseConsent(FRIEND, data);
-        _expectMissing(Office.LeadAgent, address(registry), data);
-        _warp(time + 400 days);
-        _refuseEnforce(FRIEND);
-        _warp(time + 12 days);
-        _refuseEnforce(LENDER);
-        _refuseEnforce(RIVAL);
-        _enforce(senior, FRIEND, 0);
-    }
-
-    function test_agent__any_transfers__is_the_largest_lender(uint256 seed) external {
-        _borrow(senior, PRINCIPAL, LENDER);
-        address[9] memory lenders;
-        for (uint256 i = 0; i < 9; ++i) {
-            lenders[i] = i == 0 ? LENDER : _admit(address(uint160(0x1000 + i)));
-        }
-        for (uint256 step = 0; step < 24; ++step) {
-            seed = uint256(keccak256(abi.encode(seed)));
-            address from = seed % 2 == 0 ? senior.agent() : lenders[(seed >> 8) % 9];
-            uint256 amount = senior.balanceOf(from) * ((seed >> 16) % 5) / 4;
-            vm.prank(from);
-            senior.transfer(lenders[(seed >> 24) % 9], amount);
-            uint256 stake = senior.balanceOf(senior.agent());
-            for (uint256 i = 0; i < 9; ++i) {
-                require(senior.balanceOf(lenders[i]) <= stake, "a smaller lender speaks");
-            }
-        }
-    }
-
-    function test_agent__another_lender_draws_level__stays_until_it_is_passed() external {
-        _open(senior, PRINCIPAL, SUPPLIER, STRANGER);
-        _lend(senior, LENDER, 200_000e6);
-        _lend(senior, FRIEND, 200_000e6);
-        require(senior.agent() == LENDER);
-        vm.prank(LENDER);
-        senior.transfer(LENDER, 1);
-        require(senior.agent() == LENDER);
-        vm.expectEmit(address(senior));
-        emit ILendingVault.AgentChanged(LENDER, FRIEND);
-        vm.prank(LENDER);
-        senior.transfer(RIVAL, 1);
-        require(senior.loan().terms.agent == FRIEND);
-    }
-
-    function _refusePart(uint256 amountUsd6) private {
-        bytes4 refusal = ILendingVault.Facility_DepositTooSmall.selector;
-        vm.expectRevert(abi.encodeWithSelector(refusal, amountUsd6, senior.debtUsd6() - 0.5e6));
-        junior.deposit(amountUsd6, RIVAL);
-    }
-
-    function test_fault__part_of_a_loan_in_default_is_refinanced__is_refused() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _warp(time + 100 days);
-        _enforce(senior, LENDER, 0);
-        _open(junior, PRINCIPAL, address(senior), RIVAL);
-        _warp(auction.lot().endsAt - 1);
-        _refusePart(365_000e6);
-        _refusePart(senior.debtUsd6() - 0.5e6 - 1);
-        _fund(RIVAL, address(junior), PRINCIPAL);
-        vm.prank(RIVAL);
-        junior.deposit(type(uint256).max, RIVAL);
-        require(senior.debtUsd6() == 0);
-        auction.expire();
-    }
-
-    function test_refinance__new_loan_is_smaller_than_the_debt_in_default__lends_nothing() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _warp(time + 100 days);
-        _open(junior, 400_000e6, address(senior), RIVAL);
-        require(junior.maxDeposit(RIVAL) == 0);
-        _refusePart(400_000e6);
-    }
-
-    function test_refinance__old_loan_is_swept__takes_no_part() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _open(junior, PRINCIPAL, address(senior), RIVAL);
-        vm.prank(TRUSTEE);
-        senior.sweepCash(true, 0);
-        _refusePart(400_000e6);
-        _lend(junior, RIVAL, 1_000_000e6);
-    }
-
-    function test_refinance__another_loan_is_in_default__lends_only_ahead_of_it() external {
-        _borrow(senior, 600_000e6, LENDER);
-        uint256 before = vm.snapshotState();
-        _borrow(junior, 100_000e6, FRIEND);
-        _warp(time + 100 days);
-        _open(spare, PRINCIPAL, address(senior), RIVAL);
-        _expectLendable(spare, 0, LendingLimit.InDefault);
-        vm.revertToState(before);
-        _borrow(spare, 100_000e6, FRIEND);
-        _warp(time + 100 days);
-        _open(junior, PRINCIPAL, address(senior), RIVAL);
-        _expectLendable(junior, senior.debtUsd6(), LendingLimit.RefinancedDebt);
-    }
-
-    function test_attack__small_loan_ahead_is_cured_for_a_second__nobody_refinances_behind_it() external {
-        _borrow(junior, 1_100_000e6, LENDER);
-        _borrow(senior, 20e6, LENDER);
-        _warp(time + 100 days);
-        _enforce(senior, LENDER, 0);
-        _open(spare, PRINCIPAL, address(junior), RIVAL);
-        _repay(senior, 5e6);
-        _expectLendable(spare, 0, LendingLimit.AuctionRunning);
-        _repay(senior, 20e6);
-        _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
-    }
-
-    function test_windUp__loan_in_default__must_still_repay_it() external {
-        _borrow(senior, 1_000_000e6, LENDER);
-        _warp(time + 100 days);
-        vm.expectRevert(
-            abi.encodeWithSelector(IAuction.Auction_LendersUnpaid.selector, senior, senior.debtUsd6())
-        );
-        vm.prank(address(vehicle));
-        vehicle.windUp(BUYER, 0, ProceedsKind.Sale, 0);
-    }
-}
-
-contract SuppliersPromiseTest is PromisesFixture {
-    /// @dev With the default test of a week. The supplier has the $640,000 that are due on order.
-    function setUp() external {
-        _deploy();
-        Charter memory charter = _charter();
-        charter.testEpochs = 168;
-        _found(charter, _terms());
-        _sell();
-        offering.release(cluster);
-    }
-
-    /// @dev Two tests would end two days before the first `deliverBy`, but a dispute holds the first for five days.
-    function _expectPaidAfterTwoTests(uint32 installed, uint256 working) private {
-        _warp(DELIVER_BY - 16 days - 3 hours);
-        _install(installed);
-        uint32 last = vehicle.testEndsWith();
-        (ClusterSpec memory spec,) = registry.specAt(cluster, time / 1 hours);
-        spec.gpuCount = GPUS;
-        vm.prank(TRUSTEE);
-        vehicle.scheduleSpec(last + 1, spec);
-        _report(167, working);
-        oracle.setDisputeWindow(1 hours);
-        _report(1, working);
-        (ClusterFigures figures,) = oracle.hold(keccak256(abi.encode(cluster, last)), cluster, last);
-        _report(5 * 24, GPUS);
-        oracle.settle(cluster, last, figures);
-        _evaluate();
-        _report(168, GPUS);
-        require(_evaluate() && time > DELIVER_BY);
-        _warp(SETTLES);
-        require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
-    }
-
-    function _evaluate() private returns (bool passed) {
-        _warp(time + 1 hours);
-        oracle.finalize(cluster, 1000);
-        return vehicle.accept();
-    }
-
-    function test_fault__dispute_delays_the_first_of_two_deliveries__the_supplier_is_paid_in_full() external {
-        _expectPaidAfterTwoTests(32, 32);
-    }
-
-    function test_fault__dispute_delays_a_failed_test__the_supplier_is_paid_in_full() external {
-        _expectPaidAfterTwoTests(GPUS, 56);
-    }
-
-    function _deliverWhileThePayeeChanges() private returns (bytes memory change) {
-        change = abi.encodeCall(IOffering.changePayee, (cluster, FRIEND));
-        _offices(address(offering), change);
-        _consent(address(governor), address(offering), change);
-        _warp(time + 14 days);
-        _install(GPUS);
-        _report(168, GPUS);
-    }
-
-    function test_fault__everybody_changes_the_payee_as_the_test_ends__the_supplier_is_paid_first() external {
-        bytes memory change = _deliverWhileThePayeeChanges();
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_DeliveryRunning.selector));
-        vehicle.act(address(offering), change);
-        vehicle.accept();
-        vehicle.act(address(offering), change);
-        require(offering.termsOf(cluster).payee == FRIEND && offering.releasableUsd6(cluster) == 0);
-        require(usd.balanceOf(SUPPLIER) == 1_280_000e6);
-    }
-
-    function test_attack__offices_block_the_suppliers_wallet_to_redirect_its_money__its_heir_is_paid()
-        external
-    {
-        bytes memory change = _deliverWhileThePayeeChanges();
-        vehicle.accept();
-        _recoverElsewhere(_admit(SUPPLIER));
-        vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_InvalidPayee.selector, SUPPLIER));
-        vehicle.act(address(offering), change);
-        _recover(cluster, SUPPLIER);
-        vehicle.act(address(offering), change);
-        require(usd.balanceOf(HEIR) == 640_000e6);
-    }
-
-    function test_floor__gpus_pass_after_the_deadline__count() external {
-        _install(GPUS);
-        _report(168, GPUS);
-        _warp(SETTLES);
-        require(vehicle.accept() && vehicle.delivery().recordedGpus == 0 && auction.floorUsd6() > 1_800_000e6);
-    }
-
-    function test_floor__gpus_can_still_be_paid_for__counts_them_until_the_deadline() external {
-        _install(16);
-        _report(168, 16);
-        require(vehicle.accept() && auction.floorUsd6() > 1_900_000e6);
-        _warp(SETTLES);
-        vehicle.recordDelivery();
-        require(auction.floorUsd6() / 10_000e6 == 45, "not a quarter of the GPUs");
-    }
-
-    function test_fault__change_of_payee_is_never_made__the_money_is_due_at_once() external {
-        _deliverWhileThePayeeChanges();
-        require(vehicle.accept() && !vehicle.isPayeeChanging());
-        require(offering.releasableUsd6(cluster) == 640_000e6);
-        _warp(SETTLES);
-        require(offering.release(cluster) == 640_000e6 && offering.refundableUsd6(cluster, ALICE) == 0);
     }
 }
 
