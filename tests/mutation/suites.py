@@ -2,6 +2,7 @@
 
 1. forge's tests of the source's own module, with few runs: seconds. Where only the mutant is
    compiled, searches cost more than the compiler, so a run with one try of each comes first.
+   A module without forge tests has its own unit tests here.
 2. The unit tests of every module that uses the source, on a chain.
 3. Every forge test that uses the source, as `make test-all` runs it.
 4. The models, where one is of a module that uses the source.
@@ -123,6 +124,10 @@ class Suites:
             *([self._forge("examples", examples, _ONCE | linking)] if own and linking else []),
             *([self._forge("forge", own or tests, _FEW | linking)] if tests else []),
         ]
+        own_units = f"tests/unit/contracts/{module}"
+        if tests and not own and own_units in units:
+            # Other modules' forge tests only set this one up.
+            first = [self._pytest("own unit", [own_units])]
         later = [
             *([self._pytest("unit", units)] if units else []),
             *([self._forge("forge at length", tests, linking)] if tests else []),

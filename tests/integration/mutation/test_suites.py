@@ -73,6 +73,14 @@ def test_stages__of_a_library__tests_of_the_modules_that_use_it():
     assert unit.command[-1] == "tests/unit/contracts/revenue"
 
 
+def test_stages__forge_tests_only_of_other_modules__its_own_unit_tests_first():
+    uses_till = {
+        "tests/invariant/share/Till.t.sol": b'import "../../../contracts/payments/Till.sol";'
+    }
+    (first,) = Suites(FILES | uses_till, is_quick=True).stages("contracts/payments/Till.sol")
+    assert first.command[-1] == "tests/unit/contracts/payments"
+
+
 def test_stages__of_a_source_without_forge_tests__on_a_chain_only():
     assert [stage.name for stage in stages("contracts/compliance/Rules.sol")] == ["unit", "model"]
 
