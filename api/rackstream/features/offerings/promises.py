@@ -135,9 +135,9 @@ NOT_PROMISED: Final = {
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
     " ends enforcement.",
     "supplier": "The part of the price that loans were to finance. That the GPUs pass: trustee and"
-    " operator register and run them. Until the cluster is live, a vote can replace you. Trustee and"
-    " transfer agent can freeze your wallet, and recover it to another that is admitted as yours."
-    " The registrar can replace the cluster’s contracts, which stops payment.",
+    " operator register and run them. Until the cluster is live, a vote can replace you. Trustee"
+    " and transfer agent can freeze your wallet, and recover it to another that is admitted as"
+    " yours. The registrar can replace the cluster’s contracts, which stops payment.",
 }
 _UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)
 _LOST_WALLET: Final = 10

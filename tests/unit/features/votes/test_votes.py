@@ -69,10 +69,13 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     terminal, owned, life, trustee, customer
 ):
     spec, registry = default_spec(), life.system.registry
-    dearer = spec | {"contractedRateUsd6PerGpuHour": spec["contractedRateUsd6PerGpuHour"] + 10**6}
-    data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, dearer)
-    owned.consent(registry, data, trustee)
-    (cost,) = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
+    rate = "contractedRateUsd6PerGpuHour"
+    for more_usd6 in (250_000, 10**6):
+        dearer = spec | {rate: spec[rate] + more_usd6}
+        data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, dearer)
+        owned.consent(registry, data, trustee)
+    cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
+    assert "at most $6.256" in terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
     sale = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee
     )
@@ -81,8 +84,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
 
     raised, sold = terminal.json("vote list 1")["proposals"][0]["calls"]
 
-    # A dollar more for each GPU-hour of a year, on 1,500 shares.
-    assert f"${spec['gpuCount'] * 8_760 / 1_500:,.2f} a share more" in raised["effect"]
+    # A quarter more for each GPU-hour of a year, on 1,500 shares.
+    assert f"${spec['gpuCount'] * 8_760 / 4 / 1_500:,.2f} a share more" in raised["effect"]
     assert sold["title"].startswith("Object to this: Wind up")
     assert "first bid of an auction" in sold["effect"]
     assert "holders $149,999." in sold["effect"]
