@@ -13,7 +13,7 @@ import socket
 import ssl
 from collections.abc import Callable, Iterable
 from functools import cache, lru_cache
-from typing import Final, Self, TypeVar, cast
+from typing import Final, NamedTuple, Self, TypeVar, cast
 from urllib.parse import SplitResult, quote, unquote_to_bytes, urlsplit
 
 import httptools
@@ -217,70 +217,115 @@ class _Connection(asyncio.Protocol):
         self.transport.abort()
 
 
+class _Tunnel(asyncio.Protocol):
+    """Waits for a proxy's answer to CONNECT. `status` is empty if there is none."""
+
+    def __init__(self) -> None:
+        self.status: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._head = b""
+
+    def data_received(self, data: bytes) -> None:
+        self._head += data
+        if b"\r\n\r\n" in self._head and not self.status.done():
+            self.status.set_result(self._head[9:12].decode("latin-1"))
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if not self.status.done():
+            self.status.set_result("")
+
+
 class Origin:
     """The server at `url`, which may contain a path, a user and a password."""
 
-    def __init__(self, url: str, connect_seconds: float, *, is_direct: bool = False) -> None:
-        """Raises NotConnected if the URL is invalid. `is_direct` ignores the proxy."""
+    def __init__(self, url: str, connect_seconds: float, *, upgrades: bool = False) -> None:
+        """Raises NotConnected if the URL is invalid. A connection that `upgrades` to another
+        protocol needs a tunnel through the proxy, as TLS does."""
         try:
             parts = urlsplit(url)
-            self._host = (parts.hostname or "").encode("idna").decode()
-            self._is_tls = parts.scheme == "https"
-            self._port = parts.port or (443 if self._is_tls else 80)
+            self._server = _Hop.of(parts)
             authority = parts.netloc.rpartition("@")[2].encode("idna")
-            self._proxy = proxy = None if is_direct else proxy_for(parts)
-            self._next_hop = (
-                (proxy.hostname, proxy.port or 80) if proxy else (self._host, self._port)
-            )
+            proxy = proxy_for(parts)
+            self._next_hop = _Hop.of(proxy or parts)
         except ValueError:
             raise NotConnected from None
         self.prefix = _target(parts.path + (f"?{parts.query}" if parts.query else ""))
         self.headers = {b"host": authority, b"accept-encoding": b"identity"}
         """The headers that the URL asks for."""
-        self.headers |= _basic(b"authorization", parts)
-        if proxy is not None and not self._is_tls:
+        self.headers |= login_header(b"authorization", parts)
+        self._tunnel_through = proxy if upgrades or self._server.is_tls else None
+        if proxy is not None and self._tunnel_through is None:
             self.prefix = b"http://" + authority + self.prefix
-            self.headers |= _basic(b"proxy-authorization", proxy)
+            self.headers |= login_header(b"proxy-authorization", proxy)
         self.connect_seconds = connect_seconds
 
     async def connect(self, create: Callable[[], _P]) -> _P:
         """Connect to the first of its addresses that answers. Raises NotConnected."""
-        loop = asyncio.get_running_loop()
+        loop, hop = asyncio.get_running_loop(), self._next_hop
         try:
-            if self._proxy is not None and self._proxy.scheme != "http":
-                raise OSError(errno.EINVAL, "the proxy's URL must begin with http://")
-            addresses = await loop.getaddrinfo(*self._next_hop, type=socket.SOCK_STREAM)
+            addresses = await loop.getaddrinfo(hop.host, hop.port, type=socket.SOCK_STREAM)
             async with asyncio.timeout(self.connect_seconds):
                 sock = await start_connection(addresses, happy_eyeballs_delay=_STAGGER_SECONDS)
-                if self._proxy is not None and self._is_tls:
-                    await self._tunnel(sock, self._proxy)
-                transport, protocol = await loop.create_connection(
-                    create,
-                    sock=sock,
-                    ssl=_tls() if self._is_tls else None,
-                    server_hostname=self._host.rstrip(".") if self._is_tls else None,
-                )
+                if self._tunnel_through is None:
+                    transport, protocol = await hop.open(sock, create)
+                else:
+                    protocol = create()
+                    transport = await self._tunnel(sock, self._tunnel_through, protocol)
         except OSError as error:
             raise NotConnected from error
         if transport.is_closing():
             raise NotConnected from ConnectionAbortedError()
         return protocol
 
-    async def _tunnel(self, sock: socket.socket, proxy: SplitResult) -> None:
-        """Ask the proxy to connect to the server (RFC 9110, 9.3.6). Closes the socket if not."""
-        loop, answer = asyncio.get_running_loop(), b""
-        target = f"{f'[{self._host}]' if ':' in self._host else self._host}:{self._port}".encode()
-        headers = {b"host": target} | _basic(b"proxy-authorization", proxy)
+    async def _tunnel(
+        self, sock: socket.socket, proxy: SplitResult, protocol: asyncio.Protocol
+    ) -> asyncio.Transport:
+        """Ask the proxy to connect `protocol` to the server (RFC 9110, 9.3.6)."""
+        host, port, is_tls = self._server
+        target = f"{f'[{host}]' if ':' in host else host}:{port}".encode()
+        headers = {b"host": target} | login_header(b"proxy-authorization", proxy)
         lines = b"\r\n".join(map(b": ".join, headers.items()))
+        transport, tunnel = await self._next_hop.open(sock, _Tunnel)
         try:
-            await loop.sock_sendall(sock, b"CONNECT %b HTTP/1.1\r\n%b\r\n\r\n" % (target, lines))
-            while b"\r\n\r\n" not in answer and (part := await loop.sock_recv(sock, 4_096)):
-                answer += part
-            if (status := answer[9:12].decode("latin-1")) != "200":
+            transport.write(b"CONNECT %b HTTP/1.1\r\n%b\r\n\r\n" % (target, lines))
+            if (status := await tunnel.status) != "200":
                 raise OSError(errno.ECONNREFUSED, f"the proxy answered with status {status!r}")
+            if is_tls:
+                secured = await asyncio.get_running_loop().start_tls(
+                    transport, tunnel, _tls(), server_hostname=host.rstrip(".")
+                )
+                transport = secured or transport
+            if transport.is_closing():
+                raise ConnectionAbortedError
         except BaseException:
-            sock.close()
+            transport.abort()
             raise
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
+        return transport
+
+
+class _Hop(NamedTuple):
+    """A server or a proxy."""
+
+    host: str
+    port: int
+    is_tls: bool
+
+    @classmethod
+    def of(cls, url: SplitResult) -> Self:
+        is_tls = url.scheme == "https"
+        host = (url.hostname or "").encode("idna").decode()
+        return cls(host, url.port or (443 if is_tls else 80), is_tls)
+
+    async def open(
+        self, sock: socket.socket, create: Callable[[], _P]
+    ) -> tuple[asyncio.Transport, _P]:
+        return await asyncio.get_running_loop().create_connection(
+            create,
+            sock=sock,
+            ssl=_tls() if self.is_tls else None,
+            server_hostname=self.host.rstrip(".") if self.is_tls else None,
+        )
 
 
 class ConnectionPool:
@@ -349,7 +394,7 @@ class ConnectionPool:
         return None
 
 
-def _basic(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
+def login_header(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
     """The header with a URL's user and password, if it has any."""
     secret = unquote_to_bytes(f"{url.username}:{url.password or ''}")
     return {} if url.username is None else {header: b"Basic " + base64.b64encode(secret)}

@@ -8,6 +8,8 @@ from typing import Final
 from urllib.parse import SplitResult, urlsplit
 from urllib.request import getproxies, getproxies_environment, proxy_bypass
 
+from rackstream.errors import ConfigurationError
+
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 
 
@@ -18,6 +20,32 @@ def proxy_for(url: SplitResult) -> SplitResult | None:
     if not proxy or url.hostname in _LOOPBACK or proxy_bypass(url.netloc.rpartition("@")[2]):
         return None
     return urlsplit(proxy if "://" in proxy else f"http://{proxy}")
+
+
+def proxy_url_for(url: str) -> str | None:
+    """For httpx's transports, which do not read the environment themselves."""
+    proxy = proxy_for(urlsplit(url))
+    return proxy.geturl() if proxy else None
+
+
+def require_http_proxies() -> None:
+    """Raise ConfigurationError if a connection would need another kind of proxy, such as SOCKS."""
+    proxies = getproxies_environment()
+    if proxies.get("no") == "*":
+        return
+    if proxies.keys() >= {"http", "https", "all"}:
+        # No connection uses it, but httpx would fail on its kind.
+        for name in [name for name in os.environ if name.lower() == "all_proxy"]:
+            del os.environ[name]
+        del proxies["all"]
+    for name in ("https", "http", "all"):
+        kind, is_named, _ = proxies.get(name, "").lower().partition("://")
+        if is_named and kind not in ("http", "https"):
+            raise ConfigurationError(
+                f"{name}_proxy names a {kind} proxy, but only HTTP and HTTPS proxies work. Set"
+                " https_proxy and http_proxy to one of those, or no_proxy to * for none",
+                value=kind,
+            )
 
 
 def share_authorities() -> None:

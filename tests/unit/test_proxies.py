@@ -1,4 +1,4 @@
-"""Services on this machine are called directly, whatever proxy the environment names."""
+"""All connections use the environment's proxy, except those to this machine."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 import select
 import socket
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from urllib.parse import urlsplit
@@ -15,9 +15,12 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 import requests
+import uvloop
 
 from rackstream import http_client
-from rackstream.proxies import exempt_loopback, proxy_for
+from rackstream.client.transport import PayingTransport
+from rackstream.errors import ConfigurationError, reason_of
+from rackstream.proxies import exempt_loopback, proxy_for, require_http_proxies
 from tests.support.operating.hosted import certificate
 
 
@@ -100,34 +103,88 @@ class Forwarding(BaseHTTPRequestHandler):
         """Nothing."""
 
 
-async def test_origin__proxy_and_private_ca__are_used_as_httpx_does(tmp_path, monkeypatch):
+LOGIN = "Basic bWU6c2VjcmV0"
+
+
+@pytest.fixture(params=["http", "https"])
+def network(request, tmp_path, monkeypatch):
+    """A proxy of either kind, and behind it a server without TLS and one with a private CA."""
     ca, tls = certificate(tmp_path)
-    proxy = ThreadingHTTPServer(("127.0.0.1", 0), Forwarding)
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Forwarding)
-    server.socket = tls.wrap_socket(server.socket, server_side=True)
-    for one in (proxy, server):
-        one.asked = []
-        Thread(target=one.serve_forever, args=[0.01], daemon=True).start()
+    servers = proxy, _, secure = [ThreadingHTTPServer(("127.0.0.1", 0), Forwarding) for _ in "123"]
+    for server in servers:
+        if server is secure or (server is proxy and request.param == "https"):
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        server.asked, server.host = [], f"node.test:{server.server_port}"
+        Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
     for name in ("http_proxy", "https_proxy"):
-        monkeypatch.setenv(name, f"http://me:secret@127.0.0.1:{proxy.server_port}")
+        monkeypatch.setenv(name, f"{request.param}://me:secret@127.0.0.1:{proxy.server_port}")
     monkeypatch.setenv("no_proxy", "")
+    monkeypatch.delenv("NO_PROXY", raising=False)
     monkeypatch.setenv("SSL_CERT_FILE", str(ca))
     monkeypatch.setattr(http_client, "_tls", http_client._tls.__wrapped__)
-    host = f"node.test:{server.server_port}"
+    yield servers
+    for server in servers:
+        server.shutdown()
+        server.server_close()
 
-    for url in (f"https://{host}/key", f"http://{host}/key"):
-        pool = http_client.ConnectionPool(http_client.Origin(url, 30), 1)
-        with await pool.request("GET", "", pool.origin.headers.items(), b"") as response:
-            other = await asyncio.to_thread(httpx.get, url, verify=httpx.create_ssl_context())
-            assert response.status == other.status_code == 200
-        pool.close()
 
-    login = "Basic bWU6c2VjcmV0"
-    assert proxy.asked == [(host, login)] * 2 + [(f"http://{host}/key", login)] * 2
+async def status_of(url, **options):
+    pool = http_client.ConnectionPool(http_client.Origin(url, 30, **options), 1)
+    with closing(pool), await pool.request("GET", "", pool.origin.headers.items(), b"") as response:
+        return response.status
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+def test_origin__proxy_and_private_ca__are_used_as_httpx_does(network, run):
+    proxy, _, server = network
+
+    for url in (f"https://{server.host}/key", f"http://{server.host}/key"):
+        other = httpx.get(url, verify=httpx.create_ssl_context())
+        assert run(status_of(url)) == other.status_code == 200
+
+    assert proxy.asked == [(server.host, LOGIN)] * 2 + [(f"http://{server.host}/key", LOGIN)] * 2
     assert server.asked == [("/key", None)] * 2
-    for one in (proxy, server):
-        one.shutdown()
-        one.server_close()
+
+
+async def test_origin__upgrades_without_tls__gets_a_tunnel(network):
+    proxy, server, _ = network
+
+    assert await status_of(f"http://{server.host}/link", upgrades=True) == 200
+
+    assert (proxy.asked, server.asked) == ([(server.host, LOGIN)], [("/link", None)])
+
+
+async def test_origin__proxy_refuses__says_so(network, monkeypatch):
+    monkeypatch.setattr(Forwarding, "do_CONNECT", lambda handler: handler.send_error(407))
+
+    with pytest.raises(http_client.NotConnected) as refusal:
+        await status_of(f"https://{network[2].host}")
+
+    assert "the proxy answered with status '407'" in reason_of(refusal.value)
+
+
+def test_paying_transport__proxy__is_used(network):
+    proxy, server, _ = network
+    url = f"http://{server.host}/v1/models"
+
+    with httpx.Client(transport=PayingTransport(url, None)) as http:
+        assert http.get(url).status_code == 200
+
+    assert proxy.asked == [(url, LOGIN)]
+
+
+@pytest.mark.usefixtures("_company")
+def test_require_http_proxies__socks__is_refused_unless_others_outrank_it(monkeypatch, url):
+    monkeypatch.setenv("all_proxy", "socks5://me:secret@127.0.0.1:1")
+    for name in ("https_proxy", "HTTPS_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    with pytest.raises(ConfigurationError, match="all_proxy names a socks5 proxy"):
+        require_http_proxies()
+
+    monkeypatch.setenv("https_proxy", "127.0.0.1:1")
+    require_http_proxies()
+    exempt_loopback()
+    assert httpx.get(url).status_code == 204
 
 
 @pytest.mark.usefixtures("_company")

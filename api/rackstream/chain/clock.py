@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from rackstream.errors import ChainUnavailable, WrongChain, reason_of
+from rackstream.http_client import login_header
 from rackstream.proxies import proxy_for
 
 CACHE_SECONDS = 0.075
@@ -94,16 +95,7 @@ class ChainClock:
 
     def _ask(self) -> int:
         if self._connection is None:
-            kind = (
-                http.client.HTTPSConnection
-                if self._parts.scheme == "https"
-                else http.client.HTTPConnection
-            )
-            proxy = proxy_for(self._parts)
-            hop = proxy or self._parts
-            self._connection = kind(hop.hostname or "", hop.port, timeout=TIMEOUT_SECONDS)
-            if proxy is not None:
-                self._connection.set_tunnel(self._parts.hostname or "", self._parts.port)
+            self._connection = self._new_connection()
             # Otherwise it reconnects by itself, without the check of the chain id.
             self._connection.auto_open = 0
             self._connection.connect()
@@ -111,6 +103,19 @@ class ChainClock:
             if actual != self._chain_id:
                 raise WrongChain(actual, self._chain_id)
         return int(self._result(_NEWEST_BLOCK)["timestamp"], 16)
+
+    def _new_connection(self) -> http.client.HTTPConnection:
+        is_tls, proxy = self._parts.scheme == "https", proxy_for(self._parts)
+        kind = http.client.HTTPSConnection if is_tls else http.client.HTTPConnection
+        host, port = self._parts.hostname or "", self._parts.port or kind.default_port
+        if proxy is None:
+            return kind(host, port, timeout=TIMEOUT_SECONDS)
+        if proxy.scheme != "http":
+            raise ChainUnavailable(self.url, "the chain's clock needs an http:// proxy, or none")
+        connection = kind(proxy.hostname or "", proxy.port or 80, timeout=TIMEOUT_SECONDS)
+        login = login_header(b"proxy-authorization", proxy).items()
+        connection.set_tunnel(host, port, {name.decode(): text.decode() for name, text in login})
+        return connection
 
     def _result(self, body: str) -> Any:
         assert self._connection is not None

@@ -206,8 +206,13 @@ def _print_version(ctx: click.Context, _: click.Parameter, is_given: bool) -> No
 @click.pass_context
 def rackstream(ctx: click.Context) -> None:
     """Shares of GPU clusters, paid by the second. Each command has --help."""
-    from rackstream.proxies import exempt_loopback, share_authorities
+    from rackstream.errors import ConfigurationError
+    from rackstream.proxies import exempt_loopback, require_http_proxies, share_authorities
 
+    try:
+        require_http_proxies()
+    except ConfigurationError as error:
+        raise click.ClickException(error.message) from None
     exempt_loopback()
     share_authorities()
     ctx.meta[READ_NOTICES] = _read_notices

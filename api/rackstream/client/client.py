@@ -50,6 +50,7 @@ from rackstream.errors import (
     OutOfRange,
     reason_of,
 )
+from rackstream.proxies import proxy_url_for
 
 if TYPE_CHECKING:
     from openai import OpenAI
@@ -114,7 +115,7 @@ class Client:
             )
         self._model = model
         self._timeout_s = timeout_s
-        self._connections = httpx.HTTPTransport()
+        self._connections = httpx.HTTPTransport(proxy=proxy_url_for(self.url))
         self._opening = threading.Lock()
         self._channel: VoucherChannel | None = None
         self._spent_before_usd6 = 0

@@ -23,6 +23,7 @@ from rackstream.domain.payments.x402 import (
     PaymentRequired,
 )
 from rackstream.errors import GatewayUnavailable
+from rackstream.proxies import proxy_url_for
 
 _PAYMENT_REQUIRED: Final = 402
 
@@ -91,7 +92,7 @@ class PayingTransport(httpx.BaseTransport):
         self, url: str, promises: VoucherChannel, transport: httpx.BaseTransport | None = None
     ) -> None:
         self._paying = _Paying(url, promises)
-        self._transport = transport or httpx.HTTPTransport()
+        self._transport = transport or httpx.HTTPTransport(proxy=proxy_url_for(url))
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         """Raises SpendLimitReached, OfferRefused, GatewayUnavailable or InvalidInput, besides
@@ -128,7 +129,7 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
         self, url: str, promises: VoucherChannel, transport: httpx.AsyncBaseTransport | None = None
     ) -> None:
         self._paying = _Paying(url, promises)
-        self._transport = transport or httpx.AsyncHTTPTransport()
+        self._transport = transport or httpx.AsyncHTTPTransport(proxy=proxy_url_for(url))
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         """Raises SpendLimitReached, OfferRefused, GatewayUnavailable or InvalidInput, besides
