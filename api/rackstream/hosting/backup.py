@@ -1,7 +1,8 @@
 """`rackstream backup` and `restore`: everything of a machine that cannot be rebuilt, in one file.
 
 A backup is a tar file with a dump of each database, and the member `secrets`: the private keys, the
-small files, and the dumps' hashes. That is encrypted with AES-GCM, under `keys/backup.password`.
+small files, and the other members' hashes. Each member is encrypted in parts with AES-GCM, under
+`keys/backup.password`. The hashes show whether a dump's parts are complete and in order.
 
 A restore replaces the databases, and adds the files and keys that are missing. What exists is newer
 than the backup, and stays. The services deal with what happened since (docs/live.md).
@@ -9,16 +10,17 @@ than the backup, and stays. The services deal with what happened since (docs/liv
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import secrets
 import tarfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import IO, Any, Final
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -52,6 +54,8 @@ PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
 
 _FORMAT: Final = b"rackstream backup 1"
 _NONCE_BYTES: Final = 12
+_TAG_BYTES: Final = 16
+_PART_BYTES: Final = 2**20
 
 
 def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
@@ -89,15 +93,14 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         TemporaryDirectory(dir=target.parent) as name,
         programs.postgres_of(config).running() as postgres,
     ):
-        work = Path(name)
+        work, cipher = Path(name), _cipher(password)
         # The web pages' index is read from the chain again.
         databases = [database for database in postgres.databases() if database != "web"]
         for database in databases:
-            postgres.dump(database, work / database)
+            with postgres.dump(database) as dump:
+                _encrypt(cipher, dump, work / database)
         content["dumps"] = {database: sha256_of(work / database).hex() for database in databases}
-        nonce = secrets.token_bytes(_NONCE_BYTES)
-        sealed = _cipher(password).encrypt(nonce, json.dumps(content).encode(), _FORMAT)
-        (work / "secrets").write_bytes(nonce + sealed)
+        _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
         with (work / "new.tar").open("wb") as file:
             with tarfile.open(fileobj=file, mode="w") as archive:
                 for member in ("secrets", *databases):
@@ -150,14 +153,27 @@ def _cipher(password: Path) -> AESGCM:
     return AESGCM(sha256(read_text(password).strip().encode()).digest())
 
 
+def _encrypt(cipher: AESGCM, source: IO[bytes], target: Path) -> None:
+    with target.open("wb") as file:
+        while part := source.read(_PART_BYTES):
+            nonce = secrets.token_bytes(_NONCE_BYTES)
+            file.write(nonce + cipher.encrypt(nonce, part, _FORMAT))
+
+
+def _decrypted(cipher: AESGCM, path: Path) -> Iterator[bytes]:
+    """The plain text of a file, in parts. Raises InvalidTag or ValueError."""
+    with path.open("rb") as file:
+        while part := file.read(_NONCE_BYTES + _PART_BYTES + _TAG_BYTES):
+            yield cipher.decrypt(part[:_NONCE_BYTES], part[_NONCE_BYTES:], _FORMAT)
+
+
 def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
-    """Extract and verify a backup. Returns the content of `secrets`."""
+    """Extract, verify and decrypt a backup. Returns the content of `secrets`."""
     cipher = _cipher(password)
     try:
         with tarfile.open(source) as archive:
             archive.extractall(work, filter="data")
-        sealed = (work / "secrets").read_bytes()
-        content = json.loads(cipher.decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], _FORMAT))
+        content = json.loads(b"".join(_decrypted(cipher, work / "secrets")))
     except (tarfile.TarError, FileNotFoundError, InvalidTag, ValueError):
         raise ConfigurationError(
             f"{source} is damaged, or {password} is not its password"
@@ -165,6 +181,9 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
     for database, digest in content["dumps"].items():
         if not (work / database).exists() or sha256_of(work / database).hex() != digest:
             raise ConfigurationError(f"{source} is damaged: the dump of {database} has changed")
+        with (work / "plain").open("wb") as file:
+            file.writelines(_decrypted(cipher, work / database))
+        (work / "plain").replace(work / database)
     return dict(content)
 
 

@@ -7,9 +7,10 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import Any, LiteralString
+from tempfile import TemporaryFile
+from typing import IO, Any, LiteralString
 
 import psycopg
 
@@ -112,13 +113,15 @@ class Postgres:
         query = "select datname from pg_database where not datistemplate and datname <> 'postgres'"
         return [name for (name,) in self._execute("postgres", query)]
 
-    def dump(self, database: str, file: Path) -> None:
-        """Write a consistent copy of a database that is in use."""
-        self._run("pg_dump", database, "--format=custom", f"--file={file}")
+    def dump(self, database: str) -> AbstractContextManager[IO[bytes]]:
+        """A consistent copy of a database that is in use. Read it to its end."""
+        return self._output_of("pg_dump", database, "--format=custom")
 
     def load(self, database: str, file: Path, first_number: int) -> None:
         """Fill a new database from a dump. Its rows are then numbered from `first_number` on."""
-        self._run("pg_restore", database, "--single-transaction", "--no-owner", str(file))
+        options = "--single-transaction", "--no-owner", str(file)
+        with self._output_of("pg_restore", database, *options) as output:
+            output.read()
         renumber = "select setval(oid, %s, false) from pg_class where relkind = 'S'"
         self._execute(database, renumber, first_number)
 
@@ -146,11 +149,17 @@ class Postgres:
         with self._connect(database) as connection:
             return connection.execute(query, values).fetchall()
 
-    def _run(self, program: str, database: str, *options: str) -> None:
+    @contextmanager
+    def _output_of(self, program: str, database: str, *options: str) -> Iterator[IO[bytes]]:
         url = self.url(database).replace("+psycopg", "")
         command = [str(self._server.program(program)), f"--dbname={url}", *options]
-        if (done := subprocess.run(command, capture_output=True, text=True)).returncode:
-            raise ProcessFailure(f"{program} of {database} failed: {done.stderr.strip()}")
+        with TemporaryFile("w+") as errors:
+            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors) as process:
+                assert process.stdout is not None
+                yield process.stdout
+            if process.returncode:
+                errors.seek(0)
+                raise ProcessFailure(f"{program} of {database} failed: {errors.read().strip()}")
 
     def is_alive(self) -> bool:
         if self._pid is None:
