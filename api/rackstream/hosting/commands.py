@@ -182,7 +182,7 @@ def status(path: Path, is_json: bool) -> None:
 def backup(target: Path | None, path: Path) -> None:
     """Write keys, files and databases to TARGET, also while `serve` runs.
 
-    The default is backups/TIME.tar beside rackstream.toml. The keys in it are encrypted under
+    The default is backups/TIME.tar beside rackstream.toml. Its content is encrypted under
     keys/backup.password, which the first backup creates.
     """
     from rackstream.hosting import backup, config
@@ -234,6 +234,8 @@ def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool)
 
     if to is not None and name != "owner":
         raise click.UsageError("--to is only for owner")
+    if to is not None and to.endswith(".json"):
+        to = str(Path(to).resolve())
     file, needs = config.read(path), Needs("the owner", True)
     replacing = partial(replacement.replace_key, name=name.replace("api", "session"), to=to)
     start(file.connection, Mode(yes, dry_run), needs, lambda run: replacing(run, file))

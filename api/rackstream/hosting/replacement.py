@@ -13,6 +13,7 @@ import asyncio
 import re
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Final
 
 from rackstream.chain import roles
@@ -25,7 +26,7 @@ from rackstream.features.clusters.template import line
 from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import coins, price
 from rackstream.hosting import gas, programs
-from rackstream.hosting.config import Config, variable_of
+from rackstream.hosting.config import Config, read, variable_of
 from rackstream.hosting.keystores import (
     API_KEY_FILE,
     NEXT,
@@ -36,13 +37,18 @@ from rackstream.hosting.keystores import (
     write_private,
 )
 from rackstream.hosting.own_platform import admit_owner
+from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
+from rackstream.keys import refuse_well_known
+from rackstream.kit.cli import accounts
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run, ask_to_sign
 from rackstream.kit.processes import free_ports
 from rackstream.store.database import Database
 from rackstream.store.voucher_collections import CollectionStore
 from rackstream.types import UINT256_MAX, Address
+
+_OWN_KEY: Final = "keys/owner.json"
 
 _UNAFFECTED: Final = "Customers and uncollected charges are not affected."
 
@@ -80,7 +86,12 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
         known.add("session")
     if name not in known:
         raise ConfigurationError(f"{config.path.name} describes no such key", value=name)
-    if name == "owner" and to is None and config.account != "keys/owner.json":
+    if to is not None:
+        await _require_fit(run, config, find_signer(to).address)
+        # What goes to an account whose passphrase is forgotten is lost.
+        if keystore := Path(to) if to.endswith(".json") else accounts.keystores().get(to):
+            accounts.unlock(to, keystore)
+    elif name == "owner" and config.account != _OWN_KEY:
         raise ConfigurationError("the owner is an account of yours: name the new one with --to")
     run.warn(_TERMS[name])
     if name == "gateway":
@@ -91,16 +102,31 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     if run.asks:
         ask_to_sign()
     run.asks = False
-    names = [one for one in (*_FOLLOWERS.get(name, ()), name) if one in known]
+    if name == "owner" and to is None:
+        await _require_fit(run, config, ensure_key(config.keys, f"owner{NEXT}"))
     with paused(config) if name in _RESTARTING else nullcontext():
         if name == "gateway" and (lost := await _collect(config, _COLLECTING_SECONDS)):
             run.warn(f"warning: {price(lost)} could not be collected")
-        for one in names:
-            if one != "owner":
-                await _renew(run, config, one)
+        for key in (*_FOLLOWERS.get(name, ()), name):
+            if key in known - {"owner"}:
+                await _renew(run, config, key)
         if name == "owner":
             await _hand_over(run, config, to)
     run.say("The key is replaced. Make a new backup: `rackstream backup`.")
+
+
+async def _require_fit(run: Run, config: Config, new: Address) -> None:
+    """Refuse a new owner that could not take over, before any key is replaced."""
+    platform = run.platform
+    refuse_well_known(new, config.chain_id)
+    if new == run.address:
+        raise ConfigurationError(f"{new} is the owner already")
+    shares = await (await platform.share(config.gpus.cluster_id)).balance_of(run.address)
+    if shares and config.platform is not None and not await platform.identity.can_receive(new):
+        raise ConfigurationError(
+            f"{new} cannot receive your shares. Ask the platform's KYC provider to admit it, then"
+            " run this again"
+        )
 
 
 async def _renew(run: Run, config: Config, name: str) -> None:
@@ -139,8 +165,6 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     platform, old, cluster_id = run.platform, run.address, config.gpus.cluster_id
     authority, grants, renouncements = platform.authority, [], []
     new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
-    if new == old:
-        raise ConfigurationError(f"{new} is the owner already")
     if config.platform is None:
         await admit_owner(run, new)
     operator = roles.over(roles.OPERATOR, cluster_id)
@@ -166,12 +190,12 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
         steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
     await run.send(Plan(steps))
     await _sweep(run, str(config.connection.account), new)
-    retire(config.keys, "owner")
-    text, account = (
-        config.path.read_text(encoding="utf-8"),
-        line("account", to or "keys/owner.json"),
-    )
+    text, account = config.path.read_text(encoding="utf-8"), line("account", to or _OWN_KEY)
     write_private(config.path, re.sub(r"(?m)^account *=.*", lambda _: account, text, count=1))
+    if to is not None:
+        retire(config.keys, f"owner{NEXT}")
+        add_profile(read(config.path), earlier=config)
+    retire(config.keys, "owner")
 
 
 async def _collect(config: Config, seconds: int) -> int:

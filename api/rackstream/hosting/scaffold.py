@@ -199,14 +199,19 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
     )
 
 
-def add_profile(written: config.Config) -> str:
-    """The name of the profile. One that belongs to another set-up is not replaced."""
-    connection, known = written.connection, profiles.load().by_name
-    profile = profiles.Profile(
-        written.rpc_url, written.chain_id, connection.deployments, str(connection.account)
-    )
+def add_profile(written: config.Config, earlier: config.Config | None = None) -> str:
+    """The name of the profile. It replaces that of the `earlier` file, but no other set-up's."""
+    known, profile = profiles.load().by_name, _profile_of(written)
+    own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"
     names = (f"{stem}-{number}" if number > 1 else stem for number in range(1, len(known) + 2))
-    name = next(name for name in names if known.get(name, profile) == profile)
+    name = next(name for name in names if known.get(name, profile) in own)
     profiles.add(name, profile)
     return name
+
+
+def _profile_of(file: config.Config) -> profiles.Profile:
+    connection = file.connection
+    return profiles.Profile(
+        file.rpc_url, file.chain_id, connection.deployments, str(connection.account)
+    )

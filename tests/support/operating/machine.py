@@ -96,7 +96,7 @@ class Machine(ExitStack):
     def run(self, line: str, statuses: tuple[int, ...] = (0,)) -> str:
         """Run a command, and answer its questions with yes."""
         words, place = shlex.split(line), {"cwd": self.folder, "env": self.environment}
-        started = time.strftime("%X")
+        started = time.monotonic()
         # A forked command cannot start processes, as `audit` does.
         if self.forks and words[1] != "audit":
             done = run_forked("tests.support.operating.command", *words[1:], typed=_YES, **place)
@@ -104,8 +104,7 @@ class Machine(ExitStack):
             command = [sys.executable, "-m", *words]
             done = subprocess.run(command, input=_YES, capture_output=True, text=True, **place)
         said = done.stderr + done.stdout
-        with (self.root / "commands.log").open("a") as log:
-            log.write(f"$ {line}  # {started} to {time.strftime('%X')}\n{said}\n")
+        self._note(f"$ {line}", started, said)
         assert done.returncode in statuses, f"{line}\n{said}"
         return done.stdout if "--json" in line else said
 
@@ -157,12 +156,23 @@ class Machine(ExitStack):
         return (self.root / "serve.log").read_text()
 
     def until(self, found, what: str, seconds: float = 180, pause: float = 0.5):
-        deadline = time.monotonic() + seconds
+        started = time.monotonic()
+        deadline = started + seconds
         while not (result := found()):
             assert self.serve is None or self.serve.is_alive(), self.printed()
             assert time.monotonic() < deadline, f"no {what} within {seconds} s: see {self.root}"
             time.sleep(pause)
+        self._note(f"# {what}", started)
         return result
+
+    def _note(self, step: str, started: float, said: str = "") -> None:
+        """Add a step to `commands.log`, which shows where the time goes."""
+        with (self.root / "commands.log").open("a") as log:
+            seconds, asked = time.monotonic() - started, self.provider.counts
+            log.write(
+                f"{step}  [{seconds:.1f} s; {asked.total()} requests, {asked[429]} refused]\n"
+            )
+            log.write(said)
 
     def get(self, service: str, path: str) -> httpx.Response | None:
         with suppress(httpx.TransportError):

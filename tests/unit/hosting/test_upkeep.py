@@ -10,7 +10,7 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from rackstream.hosting import config, gas, serve, status
+from rackstream.hosting import config, gas, programs, serve, status
 from rackstream.hosting.keystores import ensure_key
 from tests.support.hosting import edit, run
 from tests.support.record import Record
@@ -84,6 +84,22 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     assert ensure_key(new / "keys", "reporter") == reporter
 
 
+def test_backup__large_database__is_encrypted_and_comes_back_whole(file, tmp_path):
+    rows = "select md5(n::text) from generate_series(1, 150000) n"
+    with programs.postgres_of(file).running() as postgres:
+        with postgres._connect("gateway") as connection:
+            connection.execute(f"create table receipts as {rows}")
+        assert run("backup old.tar").exit_code == 0
+    content = (tmp_path / "old.tar").read_bytes()
+    assert len(content) > 2 * 2**20
+    assert not re.findall(rb"PGDMP|receipts|rk_\w{9}|rpcUrl", content)
+
+    assert "Restored" in run("restore old.tar --yes").output
+
+    with programs.postgres_of(file).running() as postgres:
+        assert postgres._execute("gateway", "select count(*) from receipts") == [(150_000,)]
+
+
 def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
     system, old = Record(file.records).system(), ensure_key(file.keys, "owner")
     held = (roles.ADMIN_ROLE, roles.REPLACEMENT_ROLE, roles.over(roles.OPERATOR, 1))
@@ -100,6 +116,28 @@ def test_replace__owner__moves_everything_and_the_issuer_after_its_notice(file):
     assert run("reporter set activate --yes").exit_code == 0
     assert "Cluster 1 matches" in run("apply --yes").output
     assert (system.registry.issuerOf(1), system.registry.clusterCount()) == (new, 1)
+
+
+def test_replace__owner_to_an_account__leaves_no_owners_key_in_the_folder(file, accounts):
+    system, old, new = Record(file.records).system(), ensure_key(file.keys, "owner"), accounts[7]
+    assert "not found" in run("key replace owner --to nobody --yes").output
+    ensure_key(file.path.parent, "forgotten")
+    file.path.with_name("forgotten.password").write_text("another")
+    assert "passphrase is wrong" in run("key replace owner --to forgotten.json --yes").output
+    assert not list(file.keys.glob("*-next.json"))
+
+    done = run("key replace owner --to TEST::7 --yes")
+
+    assert f"The issuer is still {old}" in done.output, done.output
+    assert config.read(file.path).account == "TEST::7"
+    assert not list(file.keys.glob("owner*"))
+    assert system.authority.hasRole(roles.ADMIN_ROLE, new)[0]
+    assert re.search(r"RACK1\W+\d", run("portfolio view").output)
+    assert "--to" in run("key replace owner --yes").output
+    pass_days(15)
+    assert run("reporter set activate --yes").exit_code == 0
+    assert "Cluster 1 matches" in run("apply --yes").output
+    assert system.registry.issuerOf(1) == new
 
 
 def test_apply__after_revocations__undoes_none(file):
