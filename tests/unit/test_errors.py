@@ -122,7 +122,8 @@ ASKING = (by_node, by_clock, by_signer, by_peer, by_upstream, by_exporter)
 
 @pytest.mark.parametrize("status", [302, 401, 403, 429, 500])
 @pytest.mark.parametrize("ask", ASKING)
-async def test_message__server_refuses__names_the_host_alone(server, ask, status):
+async def test_message__server_refuses__names_the_host_alone(server, ask, status, monkeypatch):
+    monkeypatch.setattr("rackstream.chain.providers.PATIENCE_SECONDS", 0)
     server.status = status
     with pytest.raises(RackstreamError) as caught:
         await ask(url_at(server.server_port))

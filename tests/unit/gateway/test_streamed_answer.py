@@ -157,7 +157,7 @@ async def test_pieces__complete_without_done__is_no_error(customer):
 async def test_pieces__server_fails__ends_with_an_error_and_charges_what_was_sent(customer, end):
     customer.server.plays(end=end)
     if end is End.SILENCE:
-        customer.upstreams.idle_seconds = 1
+        customer.upstreams._idle_seconds = 1
 
     events = await customer.reads()
 
@@ -237,7 +237,7 @@ async def test_post__another_server_may_succeed__says_so_and_reveals_nothing(
 
 
 async def test_post__long_prompt__may_take_longer_than_a_pause_within_the_answer(customer):
-    customer.upstreams.idle_seconds = 1
+    customer.upstreams._idle_seconds = 1
     customer.server.plays(prompt_seconds=1.2)
     assert text_of(await customer.reads()) == TEXT
 
