@@ -39,6 +39,9 @@ class Step:
     wei: int = 0
     """The chain's coin that it sends. Only commands send any."""
 
+    nonce: int | None = None
+    """Makes it fail if the account has sent anything else since the plan was made."""
+
 
 @dataclass(frozen=True, slots=True)
 class Plan:

@@ -19,7 +19,14 @@ from rackstream.chain.simulation import simulate, with_role
 from rackstream.chain.transactions import Refusal, refusal_of, with_margin
 from rackstream.chain.views import Log, Receipt
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ChainError, ContractReverted, KeyRefused, NodeRefused, Unavailable
+from rackstream.errors import (
+    ChainError,
+    Conflict,
+    ContractReverted,
+    KeyRefused,
+    NodeRefused,
+    Unavailable,
+)
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
 from rackstream.keys import refuse_well_known
 from rackstream.types import Address, Signature
@@ -63,8 +70,11 @@ class Signer:
             ContractReverted: It would fail, or has failed.
             InsufficientFunds: The account cannot pay for gas.
             NotMined: It is still pending.
+            Conflict: The step's nonce is used.
         """
         refuse_well_known(self.address, client.chain_id)
+        if step.nonce is not None and await client.nonce_of(self.address, "pending") > step.nonce:
+            raise Conflict(f"{self.address} has sent another transaction meanwhile: run this again")
         call = {"from": self.address, "data": to_hex(step.data)}
         if step.to is not None:
             call["to"] = step.to
@@ -159,7 +169,7 @@ async def transaction_request(
     fees = await client.fees()
     return {
         "chainId": client.chain_id,
-        "nonce": await client.nonce_of(sender, "pending"),
+        "nonce": await client.nonce_of(sender, "pending") if step.nonce is None else step.nonce,
         "gas": gas_limit,
         "maxFeePerGas": fees.max_fee,
         "maxPriorityFeePerGas": fees.max_priority_fee,

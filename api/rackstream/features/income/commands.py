@@ -91,7 +91,7 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
         run.say(text, amountUsd6=amount)
 
 
-@income.sends("import", signer="whoever received the money, usually the operator")
+@income.sends("import", signer="the cluster's first operator")
 @cluster_argument
 @click.argument("path", metavar="FILE", type=InputFile())
 @click.option(
@@ -109,6 +109,11 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
     help="Days that a row covers, up to its date, if it states no period.",
 )
 @click.option("--top-up", is_flag=True, help="Pay the rest of lines that have grown.")
+@click.option(
+    "--other-account",
+    is_flag=True,
+    help="Import as another account. A line that two accounts import at once is paid twice.",
+)
 @layout_option("amount=Gross,reference=Order")
 async def import_statement(
     run: Run,
@@ -117,6 +122,7 @@ async def import_statement(
     machines: tuple[int, ...],
     days: int,
     top_up: bool,
+    other_account: bool,
     layout: Layout,
 ) -> None:
     """Pay a cluster what it earned elsewhere, each line of a statement once.
@@ -124,12 +130,13 @@ async def import_statement(
     FILE is a table with date, amount and reference, or the output of `vastai show earnings --raw`.
     Lines that any account has paid are left out.
     """
-    from rackstream.features.income.plans.imports import compare, plan_import
+    from rackstream.features.income.plans.imports import compare, plan_import, require_importer
     from rackstream.features.income.statement_file import read_statement
     from rackstream.formatting import SECONDS_A_DAY, counted, price
 
     platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
     lines, notes = read_statement(path, today, layout, machines, days)
+    nonce = await platform.client.nonce_of(run.address)
     found = await compare(platform, cluster_id, lines, top_up=top_up)
     for text in (*notes, *(f"warning: {text}" for text in found.changed)):
         run.warn(text)
@@ -142,7 +149,9 @@ async def import_statement(
         if (await compare(platform, cluster_id, lines, top_up=top_up)).due != found.due:
             raise Conflict("another account has just paid some of these lines: run this again")
 
-    plan = await plan_import(platform, run.address, cluster_id, found.due)
+    if found.due and not other_account:
+        await require_importer(platform, run.address, cluster_id)
+    plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
     if await run.send(plan, recheck=require_unpaid):
         usd6 = sum(found.due.values())
         run.say(f"{price(usd6)} paid to cluster {cluster_id}", amountUsd6=usd6)

@@ -1,5 +1,7 @@
 """`rackstream income import`: each line is paid once."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from ape import chain
 
@@ -29,10 +31,45 @@ def test_import__overlapping_files_and_accounts__pay_each_line_once(imported, te
 
     assert imported(first, "--dry-run")[0] == 0
     assert imported(first)[0] == 20
-    paid, said = imported(second, account=customer)
+    paid, said = imported(second, "--other-account", customer)
     assert paid == 300
     assert "2 lines: 1 new, 1 paid before, 0 changed" in said
     assert imported(first + second)[0] == 0
+
+
+@pytest.fixture
+def meanwhile(monkeypatch):
+    """Runs an action once, after an import has checked its lines and before it sends."""
+
+    def before_sending(action):
+        def once(_):
+            monkeypatch.undo()
+            with ThreadPoolExecutor(1) as other_process:
+                said.append(other_process.submit(action).result()[1])
+
+        said = []
+        monkeypatch.setattr(run.Run, "_do_first", once)
+        return said
+
+    return before_sending
+
+
+def test_import__two_accounts_at_once__only_the_operator_pays(
+    imported, meanwhile, operator, customer
+):
+    said = meanwhile(lambda: imported("2026-01-01,5,A\n", "--yes", customer))
+
+    assert imported("2026-01-01,5,A\n")[0] == 5
+    assert f"{operator} imports the income of cluster 1" in said[0]
+
+
+def test_import__one_account_twice_at_once__pays_once(imported, meanwhile):
+    meanwhile(lambda: imported("2026-01-01,5,A\n", "--yes"))
+
+    paid, said = imported("2026-01-01,5,A\n")
+
+    assert paid == 5
+    assert "has sent another transaction" in said
 
 
 def test_import__a_changed_line__is_reported_and_topped_up_only_on_request(imported):

@@ -1,16 +1,23 @@
-"""Plans the payment of a statement's lines. The chain alone says which of them are paid."""
+"""Plans the payment of a statement's lines. The chain alone says which of them are paid.
+
+The contract accepts a reference twice. Two imports at the same moment pay a line once all the same:
+one account imports for a cluster, and each of its payments is bound to a nonce.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from rackstream.chain import roles
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import line_id, pack_line, unpack_line
+from rackstream.errors import Conflict
 from rackstream.features.income.statement_file import Line, describe_days
+from rackstream.features.platform.reader import members_of
 from rackstream.formatting import counted, price
 from rackstream.types import Address
 
@@ -61,10 +68,31 @@ async def compare(
     return result
 
 
+async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
+    """Raise Conflict unless `sender` is the operator that was appointed first, or the issuer of a
+    cluster without operators."""
+    operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
+    importer = operators[-1] if operators else await platform.registry.read("issuerOf", cluster_id)
+    if sender != importer:
+        raise Conflict(
+            f"{importer} imports the income of cluster {cluster_id}. Two accounts that import a"
+            " line at the same moment both pay it. If no other account imports these lines, add"
+            " --other-account",
+            value=sender,
+        )
+
+
 async def plan_import(
-    platform: Platform, sender: Address, cluster_id: int, due: dict[Line, int]
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    due: dict[Line, int],
+    nonce: int | None = None,
 ) -> Plan:
-    """One payment for each line. Raises InsufficientFunds."""
+    """One payment for each line. `nonce` is the sender's next one, read before `compare`.
+
+    Raises InsufficientFunds.
+    """
     if not due:
         return Plan(note="nothing sent: the statement has no new line")
     waterfall, total = platform.waterfall, sum(due.values())
@@ -87,4 +115,7 @@ async def plan_import(
         )
         for line, usd6 in due.items()
     )
-    return Plan.of(await platform.approval(sender, waterfall, total), *payments, terms=terms)
+    steps = Plan.of(await platform.approval(sender, waterfall, total), *payments).steps
+    if nonce is not None:
+        steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
+    return Plan(steps, terms)
