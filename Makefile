@@ -117,8 +117,10 @@ verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises
 	esac
 
 .PHONY: console
-console: $(RUNNABLE) ## Open the investors' console on the chain of `make up` (RPC_URL=), or on another (NETWORK=)
-	@$(BIN)/ape console --network $(or $(NETWORK),ethereum:local:$(or $(RPC_URL),http://127.0.0.1:8545)) $(ARGS)
+console: $(RUNNABLE) ## Open the investors' console on the profile's chain, a local one (RPC_URL=) or another (NETWORK=)
+	@if [ -z "$(NETWORK)$(RPC_URL)" ] && $(BIN)/python -m rackstream profile list | grep -q '^\*'; then \
+		$(BIN)/python -m rackstream console $(ARGS); \
+	else $(BIN)/ape console --network $(or $(NETWORK),ethereum:local:$(or $(RPC_URL),http://127.0.0.1:8545)) $(ARGS); fi
 
 .PHONY: lock
 lock: $(READY) ## Resolve the dependencies in pyproject.toml into requirements.lock, and those of the proofs

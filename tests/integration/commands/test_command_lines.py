@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.kit.cli import profiles
 from rackstream.types import STILL_IN_SERVICE_MS, Address, ClusterId
 from tests.support.cluster_files import CLUSTER
 from tests.support.forked import run_forked
@@ -42,11 +43,9 @@ class Terminal:
             "COLUMNS": "160",
         }
 
-    def ape(
-        self, *arguments: str, typed: str = "", program: str = "ape"
-    ) -> subprocess.CompletedProcess[str]:
+    def ape(self, *arguments: str, typed: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [program, *arguments, "--network", self._network, "-v", "ERROR"],
+            ["ape", *arguments, "--network", self._network, "-v", "ERROR"],
             cwd=ROOT,
             env=self._environment,
             input=typed,
@@ -74,7 +73,7 @@ class Terminal:
         return done.stdout.split(STEP)[:-1]
 
 
-def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path):
+def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkeypatch):
     node.start()
     terminal = Terminal(f"ethereum:local:{node.url}", tmp_path)
     record = tmp_path / "31337.json"
@@ -100,7 +99,12 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path):
     assert "has no income to claim" in console.stdout
     assert "cluster 2 is not known: clusters() lists all clusters" in console.stdout
     assert "Traceback" not in console.stdout + console.stderr
-    script = terminal.ape("console", "-c", "print(len(clusters()), 'listed')", program="rackstream")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    profiles.add("own", profiles.Profile(node.url, 31337, str(tmp_path)))
+    code = "print(len(clusters()), 'listed')"
+    script = subprocess.run(
+        ["rackstream", "console", "-c", code], cwd=ROOT, capture_output=True, text=True, timeout=120
+    )
     assert "1 listed" in script.stdout
     # The chain is gone and another one stands in its place: nothing is taken for what it is not.
     node.kill()

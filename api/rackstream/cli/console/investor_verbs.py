@@ -73,7 +73,7 @@ def _verb(example: str) -> Callable[[Function], Function]:
 class InvestorConsole:
     """The verbs. They use the deployment records in one folder and print to one rich console."""
 
-    def __init__(self, directory: Path | None = None, output: Console | None = None) -> None:
+    def __init__(self, directory: Path | str | None = None, output: Console | None = None) -> None:
         named = os.environ.get(DEPLOYMENTS_VARIABLE)
         self._directory = directory or named or None
         self._output = output or standard_output()

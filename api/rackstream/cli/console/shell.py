@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import click
 from ape.cli import verbosity_option
 
 from rackstream.cli.legacy.spelling import NetworkCommand
 from rackstream.deployment import ape_project
+from rackstream.kit.cli import profiles
+from rackstream.kit.cli.connection import choose_connection
+from rackstream.kit.cli.failures import reported
+from rackstream.types import LOCAL_CHAIN_ID
+
+_DEPLOYMENTS: Final = "rackstream.deployments"
 
 
 class _ConsoleCommand(NetworkCommand):
@@ -14,6 +22,18 @@ class _ConsoleCommand(NetworkCommand):
         # Must come before click parses --network.
         ape_project.configure()
         return super().make_context(*arguments, **options)  # type: ignore[arg-type]
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if not any(word.partition("=")[0] in ("--network", "--help", "-h") for word in args):
+            with reported():
+                if profiles.load().current is not None:
+                    chosen = choose_connection(
+                        profile=None, rpc_url=None, network=None, deployments=None, account=None
+                    )
+                    ctx.meta[_DEPLOYMENTS] = chosen.deployments
+                    url, is_local = chosen.urls[0], chosen.chain_id == LOCAL_CHAIN_ID
+                    args = ["--network", f"ethereum:local:{url}" if is_local else url, *args]
+        return super().parse_args(ctx, args)
 
 
 @click.command(
@@ -25,11 +45,12 @@ class _ConsoleCommand(NetworkCommand):
 def cli(code: str | None) -> None:
     """Open a Python console with verbs for clusters, income and shares. `help()` lists them.
 
-    For the chain of `rackstream up`: --network ethereum:local:http://127.0.0.1:8545
+    Without --network it uses the node and the deployment record of the profile in use.
     """
     from ape_console._cli import console
 
     from rackstream.cli.console.investor_verbs import InvestorConsole
 
     lines = code.replace("\\n", "\n").splitlines() if code else None
-    console(extra_locals=dict(InvestorConsole().verbs()), code=lines)
+    verbs = InvestorConsole(click.get_current_context().meta.get(_DEPLOYMENTS)).verbs()
+    console(extra_locals=dict(verbs), code=lines)
