@@ -153,7 +153,7 @@ async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorg
 
     async def amounts(blocks: int) -> list[int]:
         networks.active_provider.make_request("anvil_mine", [hex(blocks)])
-        events = await followed.until(int(chain.blocks.head.number))
+        events = await followed.until((await client.block()).number)
         return [event.fields["value"] for event in events]
 
     with restored_chain():
@@ -161,7 +161,7 @@ async def test_followed_events__new_blocks__take_few_requests_and_notice_a_reorg
         assert await amounts(70) == [SHARE]
         before = client.requests
         assert await amounts(1) == [SHARE]
-        assert client.requests - before == 1, "besides the one for events"
+        assert client.requests - before == 1, "the head, besides the one for events"
     assert await amounts(1) == []
     with restored_chain():
         scenario.issue(share, [holder], [2 * SHARE])

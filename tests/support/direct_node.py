@@ -71,6 +71,7 @@ def clients_asking_directly() -> Iterator[None]:
     async def post_directly(node: Node, method: str, parameters: Iterable[Any]) -> Any:
         if node.url != url:
             return await post(node, method, parameters)
+        node.requests[method] += 1
         # Other tasks run during a request.
         await asyncio.sleep(0)
         return _response(url, method, parameters)

@@ -34,6 +34,7 @@ async def visiting(
         app.router.lifespan_context(app),
         httpx.AsyncClient(transport=httpx.ASGITransport(app=app), base_url="http://pages") as http,
     ):
+        http.chain_client = client
         yield http
 
 

@@ -8,14 +8,18 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import Any, Final
 
 from rackstream.chain.abi import decode_revert
+from rackstream.chain.block_time import SETTLED
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract
+from rackstream.chain.log_reader import LogFilter
+from rackstream.chain.recent_blocks import RecentBlocks
+from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.errors import RackstreamError, UndecodableAnswer
@@ -27,6 +31,10 @@ MAX_CALLS: Final = 32
 """
 
 _PARALLEL: Final = 8
+
+_TURNS: Final = 12
+"""A batch stays open for this many turns of the event loop. Each nested task takes one to reach its
+call, and two to pass on a result."""
 
 # The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
 # with the length of what it returned, and that. The stack holds the result's length so far.
@@ -52,6 +60,8 @@ class BatchingClient(ChainClient):
     """A `ChainClient` whose `call` joins the calls that other tasks make at the same time.
 
     Each caller gets its own result or ContractReverted. If the request fails, all get its error.
+    Settled headers and followed events are shared too (`RecentBlocks`). They are those of the chain
+    whose head `block` has returned last.
     """
 
     def __init__(self, *urls: str, **options: Any) -> None:
@@ -59,6 +69,35 @@ class BatchingClient(ChainClient):
         self._waiting: defaultdict[int | str, list[_Call]] = defaultdict(list)
         # Event loops keep only weak references to tasks.
         self._requests: set[asyncio.Task[None]] = set()
+        self._recent: RecentBlocks | None = None
+
+    async def block(self, which: int | str = "latest") -> Block:
+        recent = self._recent
+        if recent and isinstance(which, int) and which in recent.headers:
+            return recent.headers[which]
+        block = await super().block(which)
+        if which != "latest":
+            if recent:
+                recent.keep(block)
+        elif recent and await self.continues(recent.head, block):
+            recent.head = max(recent.head, block, key=lambda head: head.number)
+        else:
+            self._recent = RecentBlocks(block, super()._some_logs)
+        return block
+
+    def follow(self, address: Address, topics: Iterable[bytes]) -> None:
+        if self._recent:
+            self._recent.follow(address, topics)
+
+    async def _some_logs(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]:
+        if recent := self._recent:
+            blocks, kept = range(first, last + 1), 2 * await self.blocks_in(SETTLED)
+            found = await recent.logs(wanted, blocks, kept, await self.lag_blocks())
+            if found is not None:
+                return found, len(blocks)
+        return await super()._some_logs(wanted, first, last, is_newest_first)
 
     async def call(
         self,
@@ -74,13 +113,15 @@ class BatchingClient(ChainClient):
             return await super().call(to, data, sender=sender, block=block, gas=gas)
         loop = asyncio.get_running_loop()
         if not self._waiting:
-            # It runs after all tasks that are ready now.
-            loop.call_soon(self._send_waiting)
+            self._send_waiting(_TURNS)
         call = _Call(to, data, loop.create_future())
         self._waiting[block].append(call)
         return await call.result
 
-    def _send_waiting(self) -> None:
+    def _send_waiting(self, turns: int) -> None:
+        if turns:
+            asyncio.get_running_loop().call_soon(self._send_waiting, turns - 1)
+            return
         for block, calls in self._waiting.items():
             for first in range(0, len(calls), MAX_CALLS):
                 request = asyncio.ensure_future(self._send(calls[first : first + MAX_CALLS], block))

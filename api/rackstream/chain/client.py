@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -101,6 +101,12 @@ class ChainClient(Providers):
         """
         return await (self.head() if self._is_pinned(which) else self._block(which))
 
+    async def continues(self, earlier: Block, block: Block) -> bool:
+        """Whether `block` is `earlier`, or follows it on the same chain."""
+        if block.number <= earlier.number + 1:
+            return earlier.hash in (block.hash, block.parent_hash)
+        return await self._block(earlier.number) == earlier
+
     async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
         """The code at an address; empty if it is not a contract."""
         return await self._read_state(at, "eth_getCode", address, _bytes)
@@ -153,6 +159,9 @@ class ChainClient(Providers):
         if self._is_pinned("latest"):
             return await self._read_state("latest", "eth_estimateGas", transaction, integer)
         return await self._read("eth_estimateGas", [transaction], integer)
+
+    def follow(self, address: Address, topics: Iterable[bytes]) -> None:
+        """Announce that these events are read for each block. A server reads all such together."""
 
     async def logs(
         self,

@@ -55,7 +55,8 @@ class EventReader:
         indexed: Sequence[bytes | None],
         is_newest_first: bool,
     ) -> AsyncIterator[DecodedEvent]:
-        first: bytes | Sequence[bytes] | None = [contract.abi.events[name].topic for name in names]
+        first = [contract.abi.events[name].topic for name in names]
+        self._client.follow(contract.address, first)
         logs = self._client.past_logs(
             addresses=[contract.address],
             topics=[first, *indexed],

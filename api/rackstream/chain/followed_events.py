@@ -83,7 +83,10 @@ class FollowedEvents:
             self._next, self._last_hash = last + 1, last_hash
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
-        return await self._contract.events(
+        contract = self._contract
+        topics = [contract.abi.events[name].topic for name in self._names]
+        contract.client.follow(contract.address, topics)
+        return await contract.events(
             self._names, from_block=first, to_block=last, first_indexed=self._first_indexed
         )
 

@@ -101,6 +101,15 @@ class LogFilter:
         """The same for one block (EIP-234)."""
         return self._selection() | {"blockHash": to_hex(block_hash)}
 
+    def matches(self, log: Log) -> bool:
+        """Whether a node would select this event."""
+        if log.address not in self.addresses or len(log.topics) < len(self.topics):
+            return False
+        return all(
+            not wanted or topic in ([wanted] if isinstance(wanted, bytes) else wanted)
+            for wanted, topic in zip(self.topics, log.topics, strict=False)
+        )
+
     def _selection(self) -> dict[str, object]:
         return {"address": list(self.addresses), "topics": [_topic(topic) for topic in self.topics]}
 

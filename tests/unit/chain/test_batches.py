@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 
 from rackstream.chain.batches import MAX_CALLS, BatchingClient
+from rackstream.chain.log_reader import LogFilter
+from rackstream.chain.recent_blocks import RecentBlocks
+from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainUnavailable, ContractReverted
 from rackstream.types import LOCAL_CHAIN_ID, Address
 from tests.support.own_node import ECHO_CODE, REFUSE_CODE, Node
@@ -16,6 +19,8 @@ from tests.support.provider import Provider, serving
 
 ECHO = Address("0x" + "11" * 20)
 REFUSING = Address("0x" + "22" * 20)
+EMITTER = Address("0x" + "33" * 20)
+EMIT_CODE = "0x600035600080a1"  # LOG1 with the calldata's first word
 
 
 class Counting(BatchingClient):
@@ -34,6 +39,7 @@ def node() -> Iterator[Node]:
     node.start()
     node.rpc("anvil_setCode", ECHO, ECHO_CODE)
     node.rpc("anvil_setCode", REFUSING, REFUSE_CODE)
+    node.rpc("anvil_setCode", EMITTER, EMIT_CODE)
     yield node
     node.kill()
 
@@ -65,6 +71,76 @@ async def test_call__one_that_reverts__fails_alone(client):
 async def test_call__with_a_sender__is_sent_by_itself(client):
     assert await client.call(ECHO, b"one", sender=ECHO) == b"one"
     assert client.requests == 0
+
+
+@pytest.fixture(autouse=True)
+def _restored(node):
+    snapshot = node.rpc("evm_snapshot")
+    yield
+    node.rpc("evm_revert", snapshot)
+
+
+def _emit(node, number):
+    """Mine a block with an event whose only topic is `number`."""
+    sender = node.rpc("eth_accounts")[0]
+    node.rpc("eth_sendTransactionSync", {"from": sender, "to": EMITTER, "data": f"0x{number:064x}"})
+
+
+async def _followed(client, *numbers):
+    """The blocks of each of these events, as readers get them at the newest block."""
+    head, topics = await client.block(), [number.to_bytes(32) for number in numbers]
+    client.follow(EMITTER, topics)
+    found = [
+        await client.logs(addresses=[EMITTER], topics=[topic], from_block=0, to_block=head.number)
+        for topic in topics
+    ]
+    return [[log.block_number for log in logs] for logs in found]
+
+
+async def test_logs__followed_kinds__share_one_request_for_a_head(node, client):
+    first = (await client.block()).number + 1
+    for number in (1, 2, 3):
+        _emit(node, number)
+    assert await _followed(client, 1, 2) == [[first], [first + 1]]
+    assert await _followed(client, 3) == [[first + 2]]
+    _emit(node, 2)
+    node.rpc("evm_mine")
+    before = client.node.requests["eth_getLogs"]
+
+    assert await _followed(client, 1, 2, 3) == [[first], [first + 1, first + 3], [first + 2]]
+    assert client.node.requests["eth_getLogs"] == before + 1
+
+
+@pytest.mark.parametrize("blocks", [68, 69, 70, 75])
+async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(node, client, blocks):
+    snapshot, first = node.rpc("evm_snapshot"), (await client.block()).number + 1
+    _emit(node, 4)
+    node.rpc("anvil_mine", 69)
+    assert await _followed(client, 4) == [[first]]
+    old = await client.block(first)
+    assert await client.block(first) is old
+
+    node.rpc("evm_revert", snapshot)
+    _emit(node, 5)
+    node.rpc("anvil_mine", blocks)
+
+    assert await _followed(client, 4, 5) == [[], [first]]
+    assert await client.block(first) != old
+
+
+async def test_logs__a_lagging_node_omitted_the_newest__are_read_again():
+    event = Log(EMITTER, (bytes(32),), b"", 9, b"", b"", 0, False)
+    answers, wanted = [[], [event]], LogFilter([EMITTER], [bytes(32)])
+
+    async def read(_, first, last, __):
+        return [log for log in answers.pop(0) if log.block_number >= first], last - first + 1
+
+    recent = RecentBlocks(Block(9, 0, b"", b"", 0), read)
+    recent.follow(EMITTER, [bytes(32)])
+    assert await recent.logs(wanted, range(10), 128, 2) == []
+    recent.head = Block(10, 0, b"", b"", 0)
+
+    assert await recent.logs(wanted, range(11), 128, 2) == [event]
 
 
 async def test_call__node_is_down__fails_for_all(node):

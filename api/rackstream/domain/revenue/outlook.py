@@ -11,6 +11,7 @@ GPUs. Amounts are in 10⁻⁶ dollars, and results are rounded against the holde
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from itertools import accumulate
@@ -172,16 +173,31 @@ class Case:
     def break_even_rent_usd6(self) -> int | None:
         """The lowest rent today, in whole cents, that pays the stake back; None if none does."""
 
-        def pays_back(cents: int) -> bool:
+        def gain(cents: int) -> int:
             case = Case(self.deal, replace(self.assumed, rent_usd6=cents * _CENT))
-            return case.payback_month is not None
+            return sum(month.holders_usd6 for month in case.months) - self.stake_usd6
 
-        enough = 256
-        while not pays_back(enough):
-            if enough * _CENT > MAX_RENT_USD6:
-                return None
-            enough *= 4
-        return bisect_left(range(enough), True, key=pays_back) * _CENT
+        cents = _lowest_root(gain, 256, MAX_RENT_USD6 // _CENT)
+        return None if cents is None else cents * _CENT
+
+
+def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | None:
+    """The lowest number from 0 to `limit` for which a rising function is not negative.
+
+    The secant method needs few values of a function that is nearly linear. Where it is flat, or the
+    secant leaves the interval, the search bisects.
+    """
+    low, high, guess = -1, limit + 1, first
+    before: tuple[int, int] | None = None
+    while high - low > 1:
+        x, y = guess, rising(guess)
+        low, high = (x, high) if y < 0 else (low, x)
+        guess = min((low + high) // 2, 4 * max(low, first))
+        if before and y != before[1]:
+            root = x - y * (x - before[0]) // (y - before[1])
+            guess = min(max(root, low + 1), high - 1) if low <= root <= high else guess
+        before = x, y
+    return high if high <= limit else None
 
 
 @lru_cache(maxsize=64)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -136,7 +137,12 @@ class AuctionReader:
         if vehicle is None or (governance := await governance_of(vehicle, block=at)) is None:
             return None
         auction = governance.auction
-        number, lot = await auction.read("count", block=at), await auction.lot(block=at)
+        number, lot, min_bid, defaulted = await asyncio.gather(
+            auction.read("count", block=at),
+            auction.lot(block=at),
+            auction.read("minBidUsd6", block=at),
+            _defaulted(vehicle, at),
+        )
         followed = self._followed(auction, *_EVENTS)
         events = await followed.until(at) if number else []
         placed = [event for event in events if event.name == "BidPlaced"]
@@ -155,12 +161,6 @@ class AuctionReader:
         elif is_sold:
             paid = (await self._followed(vehicle, "ClusterWoundUp").until(at))[-1].fields
             division = PriceDivision(paid["lendersUsd6"], paid["operatorUsd6"], paid["holdersUsd6"])
-        defaulted = {
-            rank: facility.address
-            for rank, facility in enumerate(await facilities_of(vehicle), start=1)
-            if await facility.is_in_default(block=at)
-            and await facility.debt_usd6(block=at) >= MIN_DEFAULT_USD6
-        }
         is_at_stake = not is_sold and (lot or defaulted)
         loans = await self._loans.read(cluster_id, block) if is_at_stake else None
         return Sale(
@@ -170,7 +170,7 @@ class AuctionReader:
             number,
             lot,
             is_sold,
-            await auction.read("minBidUsd6", block=at),
+            min_bid,
             bids,
             division,
             defaulted,
@@ -181,6 +181,17 @@ class AuctionReader:
     def _followed(self, contract: Auction | Vehicle, *names: str) -> FollowedEvents:
         start = first_block(self._platform)
         return self._events.setdefault(contract.address, FollowedEvents(contract, names, start))
+
+
+async def _defaulted(vehicle: Vehicle, at: int) -> dict[int, Address]:
+    """By rank, the loans whose default allows a sale."""
+    facilities = await facilities_of(vehicle, at)
+    states = await asyncio.gather(*(facility.is_in_default(block=at) for facility in facilities))
+    return {
+        rank: facility.address
+        for rank, (facility, is_in_default) in enumerate(zip(facilities, states, strict=True), 1)
+        if is_in_default and await facility.debt_usd6(block=at) >= MIN_DEFAULT_USD6
+    }
 
 
 async def read_sale(platform: Platform, cluster_id: int) -> tuple[Sale, Block]:

@@ -5,6 +5,7 @@ They came with release 0.4.0. `governance_of` returns None for the Vehicle of an
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, replace
 from enum import IntEnum
 
@@ -136,13 +137,15 @@ class Governance:
 async def governance_of(vehicle: Contract, *, block: At = "latest") -> Governance | None:
     """A Vehicle's Covenants, Auction and governor; None if its release has none."""
     try:
-        governor = await vehicle.read("governor", block=block)
+        governor, covenants, auction = await asyncio.gather(
+            *(vehicle.read(name, block=block) for name in ("governor", "covenants", "auction"))
+        )
     except ContractReverted:
         return None
     client = vehicle.client
     return Governance(
-        Covenants(client, await vehicle.read("covenants", block=block)),
-        Auction(client, await vehicle.read("auction", block=block)),
+        Covenants(client, covenants),
+        Auction(client, auction),
         None if governor == ZERO_ADDRESS else HolderGovernor(client, governor),
     )
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from rackstream.audit.revenue_auditor import RELATION_EVENTS, RevenueAuditor, relations_of
 from rackstream.chain import roles
-from rackstream.chain.contracts import RelatedParties
+from rackstream.chain.contracts import Contract, RelatedParties
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
@@ -20,7 +20,7 @@ from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.features.clusters.reader.registry import vehicle_at
 from rackstream.kit.caches import cached, in_time
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -96,9 +96,14 @@ class PayerReader:
         return Payers(reading, income, offices, related)
 
     async def _issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
-        if vehicle := await find_vehicle(self._platform, cluster_id):
+        issuer = await self._platform.registry.read("issuerOf", cluster_id, block=at)
+        if vehicle := await self._vehicle_at(issuer):
             return {"sponsor": [await vehicle.read("sponsor", block=at)]}
-        return {"issuer": [await self._platform.registry.read("issuerOf", cluster_id, block=at)]}
+        return {"issuer": [issuer]}
+
+    @cached()
+    async def _vehicle_at(self, issuer: Address) -> Contract | None:
+        return await vehicle_at(self._platform, issuer)
 
 
 class _History:
@@ -125,7 +130,7 @@ class _History:
         to, oldest = block.number, Epoch(max(epoch_at(block.time) - WINDOW_HOURS, 0))
         async with self._turn:
             last, measured, payments = self._last, self._measured, self._payments
-            if last and last.number <= to and await self._client.block(last.number) == last:
+            if last and await self._client.continues(last, block):
                 since = last.number + 1
             else:
                 since = await auditor.first_block(oldest, block)

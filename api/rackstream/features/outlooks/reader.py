@@ -14,7 +14,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
 from rackstream.domain.revenue.outlook import Assumptions, Deal, Debt
-from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters import outlook as outlooks
 from rackstream.features.clusters.documents import Document
 from rackstream.features.clusters.outlook import Basis, Outlook
@@ -159,13 +159,20 @@ def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator
 def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
     income, first = cluster.income, cluster.registered.first_epoch
     supply = cluster.share.supply if cluster.share and first else 0
-    deal = outlooks.new_deal(cluster.spec, supply or cluster.registered.authorised_shares, debts)
+    deal = outlooks.new_deal(cluster.spec, supply or cluster.registered.authorised_shares)
+    step = max(cluster.spec.price_paid_usd6 // BPS, 1)
+
+    def rounded_up(usd6: int) -> int:
+        """Debts grow by the second. In steps, they let many blocks share the computed cases."""
+        return usd6 + -usd6 % step
+
     return replace(
         deal,
-        now=now,
+        now=epoch_start(epoch_at(now)),
+        debts=tuple(debt._replace(owed_usd6=rounded_up(debt.owed_usd6)) for debt in debts),
         hours=deal.hours - (max(epoch_at(now) - first, 0) if first else 0),
         reserve_usd6=income.reserve_assigned - income.reserve_drawn,
-        shortfall_usd6=max(income.operator_shortfall - income.undistributed, 0),
+        shortfall_usd6=rounded_up(max(income.operator_shortfall - income.undistributed, 0)),
     )
 
 

@@ -16,6 +16,8 @@ from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
+_MAX_FOLLOWED: Final = 50
+"""More facilities get requests of their own, so that they do not displace other events."""
 
 _Events = tuple[DecodedEvent, ...]
 
@@ -57,6 +59,8 @@ class _VaultTransfers(FollowedEvents):
         client, addresses = self._contract.client, list(self.facilities)
         abi = Facility(client, addresses[0]).abi
         kinds = {abi.events[name].topic: abi.events[name] for name in self._names}
+        for address in addresses if len(addresses) <= _MAX_FOLLOWED else ():
+            client.follow(address, kinds)
         found = await map_concurrently(
             lambda at: client.logs(
                 addresses=addresses[at : at + MAX_ADDRESSES],

@@ -196,15 +196,18 @@ class VoteReader:
         vehicle = await offered_by(platform, cluster_id, block)
         if vehicle is None:
             return None
-        if governance := await governance_of(vehicle, block=block):
+        governance, cluster = await asyncio.gather(
+            governance_of(vehicle, block=block), platform.registry.cluster(cluster_id, block=block)
+        )
+        if governance:
             governor = governance.governor
         else:
             sponsor = await vehicle.sponsor(block=block)
             is_governor = await self.is_governor(sponsor, vehicle, cluster_id)
             governor = HolderGovernor(platform.client, sponsor) if is_governor else None
-        if governor is None:
+        if governor is None or cluster.share is None:
             return None
-        share = await platform.share(cluster_id)
+        share = ClusterShare(platform.client, cluster.share)
         return Seat(cluster_id, vehicle, governor, share, is_sponsor=governance is None)
 
     async def is_governor(self, account: Address, vehicle: Vehicle, cluster_id: int) -> bool:

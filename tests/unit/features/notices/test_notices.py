@@ -7,10 +7,12 @@ import icalendar
 import pytest
 from ape import chain
 
+from rackstream.chain.roles import DISPUTES_ROLE
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight
 from tests.support.borrowing import offer_and_borrow
 from tests.support.enforcement import ALL, attest_replacement
+from tests.support.oracle import Figures, ReporterGroup, reporter_keys
 from tests.support.owners import days_later, deployment, life, owned  # noqa: F401
 from tests.support.pages import visiting
 from tests.support.raising import DAY
@@ -155,6 +157,46 @@ def test_feeds__polled_within_a_minute__share_one_reading(deployment, life, regi
     assert first.headers["content-type"] == "application/atom+xml"
     assert second.json()["notices"] == []
     assert "is suspended" in page.text
+
+
+@pytest.mark.parametrize(("path", "limit"), [("/cluster/1", 15), ("/portfolio/{}", 17)])
+def test_page__financed_cluster_at_a_new_block__takes_few_requests(
+    deployment, owned, customer, holder, path, limit
+):
+    owned.earn(customer, 20_000 * USD)
+
+    async def count():
+        async with visiting(deployment) as site:
+            requests = site.chain_client.node.requests
+            for _ in range(3):
+                chain.mine()
+                requests.clear()
+                (await site.get(path.format(holder.address))).raise_for_status()
+            return requests
+
+    requests = asyncio.run(count())
+
+    assert requests["eth_getLogs"] == 1
+    assert requests.total() <= limit
+
+
+def test_notices__figures_are_disputed__last_until_the_ruling(
+    notices, life, admin, oracle_admin, keeper, customer
+):
+    oracle, authority = life.system.oracle, life.system.authority
+    oracle.setDisputeWindow(3_600, sender=oracle_admin)
+    authority.grantRole(DISPUTES_ROLE, customer, 0, sender=admin)
+    reporters, epoch = ReporterGroup(oracle, tuple(reporter_keys(4)), keeper), oracle.nextEpoch(1)
+    report = reporters.report(epoch, Figures(1))
+    reporters.post_at(int(chain.pending_timestamp) + DAY // 2, report)
+
+    oracle.hold(report.root, 1, epoch, sender=customer)
+
+    disputed = notices()
+    assert disputed.keys() == {"disputed"}
+    assert "until the arbiter has decided" in disputed["disputed"]["text"]
+    oracle.settle(1, epoch, Figures(1).word, sender=customer)
+    assert notices().keys() == {"stale"}
 
 
 def test_calendar__long_text_with_separators__is_folded_and_read_back():

@@ -34,8 +34,12 @@ async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Addr
 async def find_vehicle(platform: Platform, cluster_id: int) -> Contract | None:
     """The cluster's issuer, if that is a Vehicle of this deployment. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
+    return await vehicle_at(platform, await platform.registry.read("issuerOf", cluster_id))
+
+
+async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
+    """The contract at this address, if it is a Vehicle of this deployment."""
     offering = platform.deployment.find(OFFERING)
-    issuer = await platform.registry.read("issuerOf", cluster_id)
     if offering is None or not await platform.client.code_at(issuer):
         return None
     vehicle = platform.contract("Vehicle", issuer)

@@ -20,7 +20,6 @@ from rackstream.domain.revenue.debt_service import (
 )
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ChainError
-from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.clusters.spec_changes import Change, scheduled
 from rackstream.features.loans.contract import Facility, LendingLimit, LoanState
 from rackstream.features.offerings.contract import (
@@ -30,8 +29,9 @@ from rackstream.features.offerings.contract import (
     first_block,
     offered_by,
 )
-from rackstream.features.offerings.reader.offerings import OfferingReader, read_loan_limits
+from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.terms import Term
+from rackstream.formatting import SECONDS_A_DAY
 from rackstream.types import Address, ClusterId, Epoch
 
 _INDEX_FRACTION_BITS: Final = 72
@@ -63,6 +63,12 @@ class LoanReading:
     next_due_at: int
     next_due_usd6: int
     agent_stake_usd6: int
+
+    @property
+    def late_days(self) -> int:
+        """A loan is late from one day on. Interest falls due by the second, so a sound loan is a
+        little behind between distributions."""
+        return self.late_seconds // SECONDS_A_DAY
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +144,6 @@ class LoanReader:
         self._offerings = OfferingReader(platform)
         self._start = first_block(platform)
         self._opened: dict[Address, FollowedEvents] = {}
-        self._limits: dict[Address, dict[Address, LoanLimits]] = {}
         self._distributed: dict[ClusterId, FollowedEvents] = {}
 
     async def facilities(self, cluster_id: ClusterId, block: int) -> tuple[Facility, ...]:
@@ -198,11 +203,9 @@ class LoanReader:
 
     async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
         """The most that loans can still bring for hardware. A spare one only refinances."""
-        if vehicle.address not in self._limits:
-            self._limits[vehicle.address] = await read_loan_limits(vehicle)
-        usd6 = 0
+        limits, usd6 = await self._offerings.loan_limits(vehicle.address), 0
         for loan in loans:
-            state, limit = loan.state, self._limits[vehicle.address][loan.address]
+            state, limit = loan.state, limits[loan.address]
             if not limit.is_spare and now < state.starts_at:
                 usd6 += state.terms.principal_usd6 - state.lent_usd6
             elif not limit.is_spare and not state.lent_usd6:

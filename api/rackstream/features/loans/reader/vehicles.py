@@ -26,9 +26,9 @@ async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
     return await offered_by(platform, cluster_id) or await vehicle_of(platform, cluster_id)
 
 
-async def facilities_of(vehicle: Vehicle) -> list[Facility]:
+async def facilities_of(vehicle: Vehicle, block: int | str = "latest") -> list[Facility]:
     """A cluster's loans, the most senior first."""
-    return [Facility(vehicle.client, address) for address in await vehicle.facilities()]
+    return [Facility(vehicle.client, address) for address in await vehicle.facilities(block=block)]
 
 
 async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:

@@ -15,7 +15,7 @@ from rackstream.chain.contracts import At, Contract, DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.verification import HistoryMissing, past_transaction
-from rackstream.chain.views import Block
+from rackstream.chain.views import Block, Log
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import address_word
@@ -139,22 +139,28 @@ class OfferingReader:
             release = self._platform.releases.of_code(Vehicle.ABI, code)
             has_vote = await governance_of(vehicle, block=block) is not None
             caps = (await vehicle.read("routineLimits"))[1:] if has_vote else (0, 0)
-            loans = list((await read_loan_limits(vehicle)).values())
+            loans = list((await self.loan_limits(vehicle.address)).values())
             is_old = pays_lost_wallets(self._platform)
             figures = Figures(hardware.price_paid_usd6, caps[0], caps[1], loans, 0, is_old)
             self._rules[vehicle.address] = has_vote, release.name if release else None, figures
         has_vote, name, figures = self._rules[vehicle.address]
         return has_vote, promises_of(name, replace(figures, deliver_by=deliver_by))
 
+    @cached()
+    async def loan_limits(self, vehicle: Address) -> dict[Address, LoanLimits]:
+        """As `read_loan_limits`. They never change."""
+        return await read_loan_limits(Vehicle(self._platform.client, vehicle))
+
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
         """All terms of an offering."""
         platform, at = self._platform, block.number
         registry, identities = platform.registry, platform.identity
-        constituted, cluster, (spec, _), loans = await asyncio.gather(
+        constituted, cluster, (spec, _), loans, available_only = await asyncio.gather(
             self.constitution(offering.cluster_id, at),
             registry.cluster(offering.cluster_id, block=at),
             registry.spec_at(offering.cluster_id, epoch_at(block.time), block=at),
-            read_loan_limits(Vehicle(platform.client, offering.totals.vehicle)),
+            self.loan_limits(offering.totals.vehicle),
+            platform.waterfall.pays_available_only(offering.cluster_id, block=at),
         )
         share = cluster.share
         assert share is not None, "a Vehicle offers only a registered share"
@@ -168,7 +174,6 @@ class OfferingReader:
         countries = sorted(country for country, is_excluded in excluded.items() if is_excluded)
         charter = constituted.fields["charter"]
         assurance = await read_assurance(platform, offering.cluster_id, spec.gpu_model, block)
-        available_only = await platform.waterfall.pays_available_only(offering.cluster_id, block=at)
         return TermSheet(
             offering.terms,
             spec,
@@ -197,13 +202,15 @@ class OfferingReader:
         """The charter is only in this event, which the Vehicle emits when it offers the shares."""
         for offer in await self._offers.until(block) if self._offers else ():
             if offer.fields["clusterId"] == cluster_id:
-                vehicle = Vehicle(self._platform.client, offer.fields["vehicle"])
-                at = offer.log.block_number
-                for event in await vehicle.events(
-                    ["VehicleConstituted"], from_block=at, to_block=at
-                ):
-                    return event
+                return await self._constitution(offer.fields["vehicle"], offer.log)
         raise Unavailable(f"the node has no event with the charter of cluster {cluster_id}")
+
+    @cached()
+    async def _constitution(self, vehicle: Address, offer: Log) -> DecodedEvent:
+        contract, at = Vehicle(self._platform.client, vehicle), offer.block_number
+        for event in await contract.events(["VehicleConstituted"], from_block=at, to_block=at):
+            return event
+        raise Unavailable(f"the node has no event with the charter of the Vehicle {vehicle}")
 
     async def subscription(
         self, cluster_id: ClusterId, investor: Address, block: int
