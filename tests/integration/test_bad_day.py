@@ -63,6 +63,9 @@ def notices_of(get, terminal, console):
             if notice["deadline"]:
                 assert event["DTSTART"].dt == datetime.fromtimestamp(notice["deadline"], UTC)
                 assert -timedelta(days=2) in alarms
+            if notice["kind"] in ("default", "auction", "sold"):
+                now = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC)
+                assert any(isinstance(at, datetime) and at > now for at in alarms)
         return {
             one["kind"]: one | {"uid": e.id} for one, e in zip(notices, feed.entries, strict=True)
         }
@@ -128,6 +131,9 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
             assert total["gainUsd6"] == cash + total["bookUsd6"]
         return total["gainUsd6"]
 
+    def loan_position():
+        return get(f"/v1/portfolio/{lender.address}/positions")[0].json()["positions"][0]
+
     console["sell"](1, 200, holder, price=110, hours=720, yes=True)
     console["buy"](1, "$1100", small, yes=True)
     owned.earn(customer, 20_000 * USD)
@@ -149,6 +155,8 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
 
     days_later(20)
     assert "late-loan" in cluster_kinds()
+    days = re.search(r"Loan 1 is (\d+) days behind", notices_of(lender)["late-loan"]["text"])[1]
+    assert re.search(rf"late Owed .* Days behind {days} ", text_of(get("/cluster/1/loans")[0].text))
     default_at = notices_of(lender)["late-loan"]["deadline"]
     assert claim(holder) > 0
     chain.mine(timestamp=default_at - 60)
@@ -161,11 +169,14 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert "Warning: Cluster 1: In default." in warned
     assert claim(small) == 0
     check_gains()
+    assert loan_position()["bidUsd6"] == "0"
+    assert "In default" in loan_position()["notes"][0]
 
     life.give_usd(lender, 300_000 * USD)
     given[lender] += 300_000 * USD
     console["enforce"](1, 300_000, lender)
     assert "auction" in cluster_kinds()
+    assert int(loan_position()["bidUsd6"]) == owned.facility.debtUsd6()
     assert "would leave holders $1" in notices_of(holder)["auction"]["text"]
     skipping = terminal.json("portfolio buy --dollars 500 --dry-run", small)["result"]
     assert not skipping["trades"]

@@ -17,7 +17,7 @@ from rackstream.features.loans.messages.loans import (
     multiple,
 )
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent, utc
+from rackstream.formatting import dollars, percent, utc
 from rackstream.kit.cli.tables import money, numbers, table_of
 from rackstream.types import BPS
 
@@ -41,7 +41,7 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
                 percent(loan.state.terms.rate_bps, BPS),
                 money(loan.state.lent_usd6),
                 money(loan.debt_usd6),
-                str(loan.late_seconds // SECONDS_A_DAY),
+                str(loan.late_days),
             )
     for cluster_id, reason in failures.items():
         table.add_row(str(cluster_id), "–", escape(f"cannot be read: {reason}"))

@@ -149,8 +149,7 @@ class LoanWatch(TaskFinder):
                     f" {loan.state.terms.agent}"
                 )
             if loan.late_seconds >= LATE_SECONDS:
-                days = loan.late_seconds // SECONDS_A_DAY
-                state = ", in default" if loan.is_in_default else ""
+                days, state = loan.late_days, ", in default" if loan.is_in_default else ""
                 found.append(
                     f"cluster {cluster_id}: loan {loan.address} is {days} days late{state}"
                 )

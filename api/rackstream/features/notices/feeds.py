@@ -9,11 +9,15 @@ from typing import Final
 from uuid import UUID, uuid5
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from rackstream.features.notices.notice import Kind, Notice
+from rackstream.features.notices.notice import Kind, Notice, Weight
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
 """The times before a deadline at which a calendar reminds. Two days suit a delegation's three."""
+
+NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
+"""The seconds after the start of an alert, such as a default, at which a calendar reminds. It rings
+only if it has fetched the alert by then, and some calendars fetch once a day or a week."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """These stay on their own day. Other notices without a deadline move along with today."""
@@ -74,14 +78,22 @@ class Feed:
             yield f"DTSTART;VALUE=DATE:{_time(day or self.now):%Y%m%d}"
         yield from (f"SUMMARY:{title}", f"DESCRIPTION:{self._content(notice).translate(_ESCAPES)}")
         yield from (f"URL:{self.origin}{notice.action.path}", "TRANSP:TRANSPARENT")
-        for before in ALARMS if notice.deadline else ():
+        for trigger in _triggers(notice):
             yield from ("BEGIN:VALARM", "ACTION:DISPLAY", f"DESCRIPTION:{title}")
-            yield from (f"TRIGGER:-{before}", "END:VALARM")
+            yield from (trigger, "END:VALARM")
         yield "END:VEVENT"
 
     def _content(self, notice: Notice) -> str:
         deadline = f"\nDeadline: {utc(notice.deadline)}" if notice.deadline else ""
         return f"{notice.text}{deadline}\n{notice.action.label}: {self.origin}{notice.action.path}"
+
+
+def _triggers(notice: Notice) -> Iterator[str]:
+    if notice.deadline:
+        yield from (f"TRIGGER:-{before}" for before in ALARMS)
+    if notice.since and notice.weight is Weight.ALERT:
+        for seconds in NEWS_ALARMS:
+            yield f"TRIGGER;VALUE=DATE-TIME:{_time(notice.since + seconds):%Y%m%dT%H%M%SZ}"
 
 
 def _add(parent: Element, **texts: str) -> None:

@@ -15,6 +15,7 @@ from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.loans.messages.calls import describe_call
+from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight
 from rackstream.features.offerings.contract import OfferingState
@@ -22,7 +23,7 @@ from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.votes.messages import describe_objection, short_id
 from rackstream.features.votes.reader import Votes
-from rackstream.formatting import SECONDS_A_DAY, dollars, percent, price, utc
+from rackstream.formatting import dollars, percent, price, utc
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
 _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
@@ -151,9 +152,9 @@ def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
             cure = _see(cluster_id, "See what curing it costs", "/auction", "auction view")
             step = action if reading.old_risks else cure
             yield Notice(Kind.DEFAULT, Weight.ALERT, cluster_id, text, step, since=ends, key=key)
-        elif loan.late_seconds >= SECONDS_A_DAY:
+        elif loan.late_days:
             text = (
-                f"The cluster is behind with loan {rank}: holders get no income until it catches"
+                f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"
                 f" up, and from {utc(ends)} on it is in default."
             )
             yield Notice(Kind.LATE_LOAN, Weight.WARNING, cluster_id, text, action, ends, since, key)

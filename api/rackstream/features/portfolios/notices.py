@@ -166,9 +166,10 @@ def _of_commitments(account: AccountReading) -> Iterator[Notice]:
             action = Action(
                 "Repay the loan", f"/cluster/{cluster_id}/share-loans/{borrower}", command
             )
-            deadline, key = ends if is_called else None, f"{borrower}-{ends}"
+            deadline, since = (ends, None) if is_called else (None, ends)
+            key = f"{borrower}-{ends}"
             yield Notice(
-                Kind.CALLED_LOAN, Weight.ALERT, cluster_id, text, action, deadline, key=key
+                Kind.CALLED_LOAN, Weight.ALERT, cluster_id, text, action, deadline, since, key
             )
     for row in account.subscriptions:
         if row.can_withdraw:

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import NamedTuple
 
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.offerings.contract import OfferingState
@@ -44,8 +45,10 @@ class Position:
 
     Attributes:
         returned_usd6: From sales, refunds, proceeds and repaid principal; or what was borrowed.
-        book_usd6: The worth by book value. A loan counts as what is owed.
-        bid_usd6: The worth if its shares were sold to the open bids, as far as these reach.
+        book_usd6: The worth by book value. A loan counts as what is owed; in a default only as far
+            as the hardware covers it.
+        bid_usd6: The worth if its shares, or the hardware of a cluster in default, were sold to the
+            open bids, as far as these reach.
         is_cost_known: False if it came or went by a transfer, whose price the chain does not have.
         units: Its shares, also pledged ones and those in a loan wallet.
         unbid_units: The shares that no bid would take.
@@ -150,7 +153,26 @@ def _on_order_down(row: SubscriptionRow) -> int:
     return row.paid_usd6 * (planned - offering.totals.accepted_gpus) // planned
 
 
-def of_loans(account: AccountReading, cluster_id: ClusterId, *, is_retired: bool) -> Position:
+class Default(NamedTuple):
+    """A cluster in default: its debts by seniority, and what lenders would get for its hardware at
+    the book value and at the leading bid."""
+
+    debts_usd6: Mapping[Address, int]
+    book_usd6: int
+    bid_usd6: int
+
+    def covered_down(self, lent: LentReading, usd6: int) -> int:
+        """A lender's part of an amount that repays the loans by seniority."""
+        for address, debt in self.debts_usd6.items():
+            if address == lent.loan and debt:
+                return lent.owed_usd6 * min(max(usd6, 0), debt) // debt
+            usd6 -= debt
+        return 0
+
+
+def of_loans(
+    account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
+) -> Position:
     """The loans to a cluster. What a retired one still owes is lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
@@ -161,8 +183,15 @@ def of_loans(account: AccountReading, cluster_id: ClusterId, *, is_retired: bool
     interest = max(min(received, owed + received - paid), 0) if is_known else 0
     notes = [] if is_known else ["A part came or went by a transfer: the cost is unknown."]
     notes += [f"{dollars(owed)} stayed unpaid."] if is_retired and owed else []
-    worth = 0 if is_retired else owed
-    amounts = paid, received - interest, interest, worth, worth
+    book = bid = 0 if is_retired else owed
+    if default and book:
+        book = sum(default.covered_down(loan, default.book_usd6) for loan in loans)
+        bid = sum(default.covered_down(loan, default.bid_usd6) for loan in loans)
+        notes.append(
+            f"In default: of the {dollars(owed)} owed, the hardware’s book value covers"
+            f" {dollars(book)}, and the bids for it {dollars(bid)}."
+        )
+    amounts = paid, received - interest, interest, book, bid
     return Position(PositionKind.LOAN, cluster_id, *amounts, is_known, notes=notes)
 
 

@@ -17,13 +17,15 @@ from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Group
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
+from rackstream.features.auctions.reader import Stage
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.notices import WalletNotices
-from rackstream.features.portfolios.positions import Position, held_units
+from rackstream.features.portfolios.positions import Default, Position, held_units
 from rackstream.features.portfolios.rates import MAX_AGE_DAYS, DailyRate, DailyRates
 from rackstream.features.share_loans.reader.share_value import book_value_down
 from rackstream.features.trades.orders import Order
@@ -198,9 +200,20 @@ class PortfolioReader:
         found = await map_concurrently(shares, held, PARALLEL)
         for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
-            found.append(positions.of_loans(account, cluster.id, is_retired=is_retired))
+            default = None if is_retired else await self._default(reading, cluster.id)
+            found.append(positions.of_loans(account, cluster.id, default, is_retired=is_retired))
         found += [*positions.of_borrowing(account), *await self._lending(reading, account.owner)]
         return sorted(found, key=lambda position: position.cluster_id)
+
+    async def _default(self, reading: BlockReader, cluster_id: ClusterId) -> Default | None:
+        shared, block = self.accounts.notices, reading.block
+        loans = await shared.loans.loans(reading, cluster_id)
+        if loans is None or not any(loan.is_in_default for loan in loans.loans):
+            return None
+        sale = await unless_broken(shared.auctions.sale(cluster_id, block), cluster_id)
+        is_bid = sale and sale.stage(block.time) in (Stage.BIDDING, Stage.CLOSING)
+        division = sale.division if sale and is_bid and not sale.is_below_floor else None
+        return Default(loans.debts_usd6, loans.value_usd6, division.lenders_usd6 if division else 0)
 
     async def _lending(self, reading: BlockReader, lender: Address) -> Iterable[Position]:
         block, cache, debts = reading.block, self.accounts.share_loans, Counter[int]()

@@ -29,7 +29,9 @@ class PositionAmounts(Model):
     )
     income_usd6: BigInteger
     book_usd6: _Signed = Field(description="The worth by book value. A debt is negative.")
-    bid_usd6: _Signed = Field(description="The worth if shares were sold to the open bids.")
+    bid_usd6: _Signed = Field(
+        description="The worth at the open bids for shares, or in a default for the hardware."
+    )
     unbid_units: BigInteger = Field(description="The shares that no bid would take.")
     gain_usd6: _Signed | None = Field(description="Null if a transfer makes the cost unknown.")
     bid_gain_usd6: _Signed | None = Field(description="Null also unless `unbidUnits` is 0.")

@@ -10,6 +10,8 @@ from rich.console import Console
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.features.loans.reader.loans import LentReading
+from rackstream.features.portfolios.positions import Default
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
 from tests.support.share_loans import lend_to_ada, loans_of, post_loan_offer, stream_income
@@ -84,6 +86,15 @@ def test_worth__loan_against_shares_of_a_retired_cluster__is_lost_to_the_lender(
 
     assert console["portfolio"](place.mira)["total"]["gainUsd6"] == -7_500 * USD
     assert console["portfolio"](place.ada)["positions"][-1]["gainUsd6"] == 7_500 * USD
+
+
+@pytest.mark.parametrize(("hardware", "covered"), [(50, 0), (150, 12), (300, 50), (999, 50)])
+def test_default__quarter_of_a_junior_loan__gets_its_part_of_what_the_senior_leaves(
+    hardware, covered
+):
+    lent = LentReading(1, "junior", "", 50, 0, 0, 0, 0)
+
+    assert Default({"senior": 100, "junior": 200}, 0, 0).covered_down(lent, hardware) == covered
 
 
 def test_gain__shares_came_by_a_transfer__is_unknown(console, place):

@@ -12,7 +12,7 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading
-from rackstream.formatting import CENT, SECONDS_A_DAY, UNIT, dollars, percent, utc
+from rackstream.formatting import CENT, SECONDS_A_DAY, UNIT, counted, dollars, percent, utc
 from rackstream.types import BPS
 
 LIMITS: Final = {
@@ -72,10 +72,6 @@ class LoanPage:
             origin = "left from earlier" if has_begun else "of interest until repayment begins"
             return f"{text}, plus {dollars(difference)} {origin}"
         return f"{text}, less {dollars(-difference)} already paid" if difference else text
-
-    @property
-    def late_days(self) -> int:
-        return self.reading.late_seconds // 86_400
 
     @property
     def paid_usd6(self) -> int:
@@ -163,12 +159,15 @@ def describe_status(loan: LoanReading) -> str:
         return "in default"
     if loan.state.is_swept:
         return "cash sweep"
-    # Interest falls due by the second, so a sound loan is a little behind between distributions.
-    if days := loan.late_seconds // SECONDS_A_DAY:
-        return "1 day behind" if days == 1 else f"{days} days behind"
+    if loan.late_days:
+        return describe_lateness(loan)
     if loan.lendable_usd6:
         return f"open for {dollars(loan.lendable_usd6)}"
     return "on schedule" if loan.debt_usd6 else "nothing owed"
+
+
+def describe_lateness(loan: LoanReading) -> str:
+    return f"{counted(loan.late_days, 'day')} behind"
 
 
 def multiple(bps: int | None) -> str:
