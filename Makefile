@@ -93,6 +93,10 @@ check: $(READY) ## Formatters, linters, types, slither, architecture rules
 	@$(BIN)/python -m scripts._toolchain.slither_review
 	@$(BIN)/python -m pytest -q tests/architecture
 
+.PHONY: docs
+docs: $(READY) ## Write docs/reference from the code; `make check` fails while it is stale
+	@$(BIN)/python -m scripts._toolchain.reference
+
 .PHONY: gas
 gas: $(READY) ## Measure every operation's gas into tests/gas/ledger.json
 	@$(BIN)/python -m pytest -q tests/gas --update-ledger $(ARGS)

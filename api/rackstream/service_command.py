@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from enum import Enum
 from inspect import cleandoc
 from textwrap import fill
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import structlog
 from pydantic import AliasChoices
@@ -27,13 +27,22 @@ _INDENT: Final = " " * 6
 Settings = TypeVar("Settings", bound=ServiceEnvironment)
 
 
+class Variable(NamedTuple):
+    """A setting as its users see it. `default` is empty if it has none."""
+
+    names: list[str]
+    is_required: bool
+    default: str
+    meaning: str
+
+
 def service_parser(name: str, settings: type[ServiceEnvironment]) -> ArgumentParser:
     """The parser of `rackstream NAME`, described by the service's settings."""
     return ArgumentParser(
         prog=f"rackstream {name}",
         formatter_class=RawDescriptionHelpFormatter,
         description=cleandoc(settings.__doc__ or ""),
-        epilog="\n".join(["environment variables:", *_variables(settings)]),
+        epilog="\n".join(["environment variables:", *_help_lines(settings)]),
     )
 
 
@@ -66,23 +75,26 @@ def clock_of(settings: FollowerSettings) -> Clock:
     return SystemClock()
 
 
-def _variables(settings: type[ServiceEnvironment]) -> Iterator[str]:
-    """Name, default and description of each variable, those that are required first."""
+def variables(settings: type[ServiceEnvironment]) -> Iterator[Variable]:
+    """A service's environment variables, those that are required first."""
     for field in sorted(settings.model_fields.values(), key=lambda field: not field.is_required()):
         assert isinstance(field.validation_alias, AliasChoices)
-        yield f"  {' or '.join(map(str, field.validation_alias.choices))}{_default(field)}"
-        yield fill(
-            field.description or "", _WIDTH, initial_indent=_INDENT, subsequent_indent=_INDENT
-        )
+        names = list(map(str, field.validation_alias.choices))
+        yield Variable(names, field.is_required(), _default(field), field.description or "")
+
+
+def _help_lines(settings: type[ServiceEnvironment]) -> Iterator[str]:
+    for names, is_required, default, meaning in variables(settings):
+        note = " (required)" if is_required else default and f" (default: {default})"
+        yield f"  {' or '.join(names)}{note}"
+        yield fill(meaning, _WIDTH, initial_indent=_INDENT, subsequent_indent=_INDENT)
 
 
 def _default(field: FieldInfo) -> str:
-    if field.is_required():
-        return " (required)"
     value = field.get_default(call_default_factory=True)
-    if value is None or value in ((), {}):
+    if field.is_required() or value is None or value in ((), {}):
         return ""
     text = value.value if isinstance(value, Enum) else value
     if isinstance(text, tuple):
         text = ",".join(map(str, text))
-    return f" (default: {str(text).lower() if isinstance(text, bool) else text})"
+    return str(text).lower() if isinstance(text, bool) else str(text)

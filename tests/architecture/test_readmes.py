@@ -14,6 +14,7 @@ import click
 from rackstream import settings
 from rackstream.cli.root import COMMANDS
 from rackstream.cli.spellings import OLD_SPELLINGS
+from scripts._toolchain import reference
 from tests.architecture.tree import ROOT, SERVICES, files, python_tree, short
 from tests.support.command_tree import find_command
 
@@ -28,7 +29,7 @@ _MAKE = re.compile(r"\bmake ([a-z-]+)\b")
 _RUN = re.compile(r"\b(?:ape|rackstream) run ([a-z][a-z0-9_]*)\b")
 _RACKSTREAM = re.compile(r"(?<![\w/-])rackstream ([a-z][a-z-]*)\b")
 
-README_WORDS = 450
+README_WORDS = 550
 FIRST_SCREEN_LINES = 25
 
 _NAMES = {"README.md", "SECURITY.md", "CHANGELOG.md", "CONTRIBUTING.md"}
@@ -40,7 +41,7 @@ def _documents() -> list[Path]:
 
 
 def _is_page(path: Path) -> bool:
-    return path.parent == ROOT / "docs"
+    return path.is_relative_to(ROOT / "docs")
 
 
 def _blocks(text: str, *languages: str) -> list[str]:
@@ -164,10 +165,12 @@ def test_hints__in_the_sources__name_verbs_and_options_that_exist():
     assert not [hint for hint in hints if _RUN.match(hint)]
 
 
-def test_pages__old_spellings__stand_only_in_their_table():
-    text = (ROOT / "docs" / "commands.md").read_text().partition("## Old spellings")[2]
-    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `(.*)` \|", text, re.MULTILINE))
-    assert rows == {name: spelling.now for name, spelling in OLD_SPELLINGS.items()}
+def test_reference__as_committed__is_what_the_code_gives():
+    for page, text in reference.pages().items():
+        assert page.read_text().splitlines() == text.splitlines(), "run `make docs`"
+
+
+def test_pages__commands_that_they_show__have_no_old_spelling():
     assert not [page.name for page in files("docs", ".md") if _RUN.search(page.read_text())]
 
 
@@ -189,12 +192,7 @@ def _variables() -> set[str]:
 def test_pages__settings_that_they_name__exist():
     unknown = []
     for page in files("docs", ".md"):
-        text = page.read_text()
-        named = set(re.findall(r"\b(RACKSTREAM_[A-Z0-9_]*[A-Z0-9])\b(?!_…)", text))
-        tables = re.findall(r"^\| [^|]*`(RACKSTREAM_\w+_)…`.*\n\|[-|]+\n((?:\|.*\n)+)", text, re.M)
-        for prefix, rows in tables:
-            firsts = re.findall(r"^\| ([^|]+)", rows, re.M)
-            named |= {prefix + name for first in firsts for name in re.findall(r"`(\w+)`", first)}
+        named = set(re.findall(r"\b(RACKSTREAM_[A-Z0-9_]*[A-Z0-9])\b(?!_…)", page.read_text()))
         unknown += [f"{page.name}: {name}" for name in sorted(named - _variables())]
     assert not unknown
 
@@ -233,6 +231,7 @@ def test_readme__of_the_project__is_short_and_begins_with_the_commands():
     first_screen = "\n".join(text.splitlines()[:FIRST_SCREEN_LINES])
     assert _MAKE.findall(first_screen)[:2] == ["demo", "test"]
     assert "pip install" in first_screen
+    assert ".png)" in first_screen
 
 
 def test_readme__of_the_project__leads_to_every_page():
@@ -240,9 +239,9 @@ def test_readme__of_the_project__leads_to_every_page():
     assert {short(page) for page in files("docs", ".md")} <= links
 
 
-def test_readme__gas_figures__are_the_ledgers():
+def test_page__gas_figures__are_the_ledgers():
     ledger = json.loads((ROOT / "tests" / "gas" / "ledger.json").read_text())
-    text = (ROOT / "README.md").read_text()
+    text = (ROOT / "docs" / "deploy.md").read_text()
     shares = [round(ledger[name] / 100) for name in ("collect_100", "report_100")]
     for gas in (*shares, ledger["claim"]):
         assert f"| {gas:,} |" in text

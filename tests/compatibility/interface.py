@@ -29,9 +29,10 @@ from pydantic_core import PydanticUndefined
 
 from rackstream.__main__ import main
 from rackstream.cli.root import COMMANDS
+from scripts._toolchain.reference import rest_documents
 from tests.compatibility.file_keys import files
 from tests.support.command_tree import find_command
-from tests.support.public import SETTINGS, contract_abis, rest_documents
+from tests.support.public import SETTINGS, contract_abis
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = Path(__file__).with_name("released")

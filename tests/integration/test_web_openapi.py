@@ -95,7 +95,7 @@ def test_docs__of_the_api__show_every_path_with_an_answer(server):
 
 
 def test_commands__in_the_manual__return_answers(server):
-    manual = (ROOT / "docs" / "web.md").read_text()
+    manual = (ROOT / "docs" / "api.md").read_text()
     commands = re.findall(r"^curl .*127\.0\.0\.1:8500.*$", manual, re.MULTILINE)
     assert len(commands) >= 5
     for command in commands:

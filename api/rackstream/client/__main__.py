@@ -75,8 +75,8 @@ def _parser() -> argparse.ArgumentParser:
     chat.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
     chat.add_argument("--limit", type=_usd6, required=True, help="most to spend, in dollars")
     chat.add_argument("--model", help="default: the first that the gateway lists")
-    chat.add_argument("--max-tokens", type=int, default=256)
-    chat.add_argument("prompt")
+    chat.add_argument("--max-tokens", type=int, default=256, help="longest answer; default: 256")
+    chat.add_argument("prompt", help="the question")
     session = commands.add_parser("session", help="create a session key and print it as an API key")
     session.add_argument(
         "--limit", type=_usd6, required=True, help="most that it may spend, in dollars"
