@@ -8,9 +8,8 @@ from typing import Any
 
 import pytest
 
-from rackstream.chain.batches import MAX_CALLS, BatchingClient
+from rackstream.chain.batches import MAX_CALLS, BatchingClient, RecentBlocks
 from rackstream.chain.log_reader import LogFilter
-from rackstream.chain.recent_blocks import RecentBlocks
 from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainUnavailable, ContractReverted
 from rackstream.types import LOCAL_CHAIN_ID, Address
