@@ -28,7 +28,7 @@ OTHER_AGENT = to_address(b"\x22" * 20)
 RECORD = GpuRecord("GPU-1", AGENT, 1_000, 5_000, 57_000)
 
 
-printable = st.characters(codec="utf-8").filter(str.isprintable)
+printable = st.characters(exclude_categories=["C", "Z"], include_characters=" ")
 
 
 @st.composite
@@ -72,13 +72,8 @@ def test_from_manifest__output_of_to_manifest__is_the_same_set(gpus):
     for gpu in gpus:
         assert gpu.gpu_id in again
         assert verify_proof(again.root, gpu.leaf, again.proof(gpu.gpu_id))
-
-
-@pytest.mark.property
-@searched(100)
-@given(st.lists(records(), max_size=8, unique_by=lambda record: record.uuid))
-def test_to_manifest__any_set__has_no_number_above_2_to_53(gpus):
-    for gpu in json.loads(GpuSet(ClusterId(1), gpus).to_manifest())["gpus"]:
+    # JavaScript would round a larger number.
+    for gpu in json.loads(gpu_set.to_manifest())["gpus"]:
         assert all(abs(value) < 2**53 for value in gpu.values() if isinstance(value, int))
 
 

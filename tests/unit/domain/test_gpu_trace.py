@@ -162,9 +162,10 @@ def test_read_trace__other_tools__are_read(text, layout, busy):
     assert trace.interval_ms == 60_000
 
 
-def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are():
-    with pytest.raises(TableRefused, match=r"57,599,713 samples long .* at most 50,000,000"):
-        trace_of(*regular("a", 86_400, 200_000))
+def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(monkeypatch):
+    monkeypatch.setattr("rackstream.recordings.gpu_trace.MAX_SAMPLES", 50_000)
+    with pytest.raises(TableRefused, match=r"57,313 samples long .* at most 50,000 "):
+        trace_of(*regular("a", 86_400, 200))
 
 
 def test_read_trace__byte_order_mark_quotes_and_empty_lines__are_accepted():

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import itertools
-import os
 import subprocess
 import sys
 from collections.abc import AsyncIterator
-from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -18,6 +16,7 @@ from eth_account.signers.local import LocalAccount
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.client.__main__ import main
 from rackstream.client.voucher_channel import Terms
 from rackstream.client.wallet import Wallet
 from rackstream.domain.payments.api_key import ApiKey
@@ -33,7 +32,6 @@ from tests.support.payments import DAY, CollectingGateway, key_of
 from tests.support.scenario import USD, Scenario
 from tests.unit.client.gateway_double import GatewayDouble, served
 
-ROOT = Path(__file__).resolve().parents[4]
 OWN = 1_000 * USD
 
 
@@ -164,7 +162,7 @@ async def test_withdrawal__announced__is_paid_a_day_later_and_not_before(wallet)
 
 
 def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
-    collector, owner, terms, tmp_path
+    collector, owner, terms, tmp_path, monkeypatch, capsys
 ):
     record = ContractRecord(
         terms.payments, 1, "0x" + "00" * 32, {}, "0x" + "00" * 32, "0x" + "00" * 32
@@ -181,11 +179,18 @@ def test_commands__from_deposit_to_an_answer__pay_what_the_contract_collects(
             "RACKSTREAM_CLIENT_GATEWAY": terms.gateway,
             **{f"RACKSTREAM_CLIENT_{name}": value for name, value in settings.items()},
         }
-        return subprocess.run(
-            [sys.executable, "-m", "rackstream.client", *arguments], cwd=ROOT,
-            env={**os.environ, **environment}, capture_output=True, text=True, timeout=120,
-            check=False,
-        )  # fmt: skip
+        capsys.readouterr()
+        with monkeypatch.context() as patch:
+            patch.setattr(sys, "argv", ["rackstream client", *arguments])
+            # It would change the logging of all later tests.
+            patch.setattr("rackstream.client.__main__.redact_libraries", lambda: None)
+            for name, value in environment.items():
+                patch.setenv(name, value)
+            try:
+                status = main()
+            except SystemExit as ended:
+                status = ended.code
+        return subprocess.CompletedProcess(arguments, status, *capsys.readouterr())
 
     key = "0x" + bytes(owner.key).hex()
     told = run("deposit", "12.5", KEY=key)
