@@ -80,7 +80,7 @@ class ChainClient(Providers):
         what it reads. Raises ChainStuck."""
         if self.is_public:
             await self.head()
-        if self._has_regular_blocks:
+        if self.has_regular_blocks:
             for _ in range(_HEAD_SAMPLES):
                 self._saw(await self._read("eth_blockNumber", [], integer))
             self._pinned_until = math.inf

@@ -83,7 +83,7 @@ class Providers:
         self.is_public = chain_id != LOCAL_CHAIN_ID
         self.newest = -1
         self._head: Block | None = None
-        self._has_regular_blocks = False
+        self.has_regular_blocks = False
         # When `newest` was last confirmed, and `_head` was last read and last changed.
         self._confirmed_at = self._read_at = self._changed_at = 0.0
         self._block_time = BlockTime()
@@ -105,7 +105,7 @@ class Providers:
         """The newest block that any node has shown. Raises ChainStuck if that is too old."""
         head = self._head
         is_fresh = (
-            self._has_regular_blocks and time.monotonic() < self._read_at + _SHARED_HEAD_SECONDS
+            self.has_regular_blocks and time.monotonic() < self._read_at + _SHARED_HEAD_SECONDS
         )
         if head is None or head.number < self.newest or not is_fresh:
             head = await self._ask(self._head_of)
@@ -132,8 +132,8 @@ class Providers:
         head = await node.request("eth_getBlockByNumber", ["latest", False], decode_block)
         if head is None:
             raise ChainUnavailable(node.url, "it has no block")
-        self._has_regular_blocks = self.is_public and not await node.mines_on_demand()
-        if self._has_regular_blocks and (age := int(self._age_of(head))) > MAX_HEAD_AGE_SECONDS:
+        self.has_regular_blocks = self.is_public and not await node.mines_on_demand()
+        if self.has_regular_blocks and (age := int(self._age_of(head))) > MAX_HEAD_AGE_SECONDS:
             raise ChainStuck(node.host, head.number, age, MAX_HEAD_AGE_SECONDS)
         return head
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -59,6 +59,7 @@ class Watch:
     """A ChainWatch whose snapshot the test changes."""
 
     snapshot: ChainSnapshot
+    client = SimpleNamespace(has_regular_blocks=True)
 
     def current(self) -> ChainSnapshot:
         return self.snapshot
@@ -162,3 +163,18 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
     assert len(signed) == quorum(len(SEVEN))
     # In the order of the on-chain set, which costs the least gas.
     assert signed == [who for who in asked.reporters if who in signed]
+
+
+async def test_run_once__restored_and_the_chain_is_behind_the_wait__signs_nothing():
+    """A report that it sent before the restore may be in the blocks that it has not seen."""
+    watch, agreements = Watch(snapshot_of(SEVEN[:1], SET)), Agreed()
+    proposer = proposer_with(SEVEN[0], watch, agreements, [])
+    proposer.report_signer.may_sign = lambda _, round_: round_ > 2
+    proposer.clock = ManualClock((NOW + 600) * 1_000)
+
+    await proposer.run_once()
+    assert not agreements.reports
+
+    watch.snapshot = replace(watch.snapshot, block=Block(11, NOW + 600, b"", b"", 1))
+    await proposer.run_once()
+    assert agreements.reports

@@ -133,13 +133,15 @@ class Proposer:
             return True
         waiting: defaultdict[Epoch, list[ClusterId]] = defaultdict(list)
         now = self.clock.now()
+        # After a restore, the wait for a report that was sent must have passed on chain too.
+        seen_at = min(now, snapshot.block.time) if self.watch.client.has_regular_blocks else now
         for cluster_id, epoch in snapshot.next_epochs.items():
             if now >= epoch_end(epoch):
                 waiting[epoch].append(cluster_id)
         for epoch in sorted(waiting):
             round_ = round_at(now, epoch)
             is_own = proposer_of(snapshot.reporters, epoch, round_) == self.account
-            if not is_own or not self.report_signer.may_sign(epoch, round_):
+            if not is_own or not self.report_signer.may_sign(epoch, round_at(seen_at, epoch)):
                 continue
             clusters = await self._with_manifest(epoch, waiting[epoch], snapshot)
             if not clusters or not await self._is_closed(snapshot, epoch, round_, clusters):
