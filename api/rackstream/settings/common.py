@@ -132,7 +132,11 @@ class ServiceEnvironment(BaseSettings):
     """Settings of a service. `--help` shows the docstrings of its class and fields."""
 
     model_config = SettingsConfigDict(
-        frozen=True, extra="ignore", populate_by_name=True, use_attribute_docstrings=True
+        frozen=True,
+        extra="ignore",
+        populate_by_name=True,
+        use_attribute_docstrings=True,
+        defer_build=True,
     )
 
     @property
