@@ -21,12 +21,16 @@ import pytest
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
 from rackstream.domain.signing.hashing import keccak256
 from tests.support.operating.hosted import ACCESS_KEY
-from tests.support.operating.machine import APPLY, HERE, Machine
+from tests.support.operating.machine import APPLY, Machine
 
 IS_WHOLE = os.environ.get("RACKSTREAM_DRILL") == "whole"
 SENDERS = ("reporter", "gateway", "keeper")
 HOUR = 3_600
+BLOCK_MS = 2_000 if IS_WHOLE else 250
 COLLECTED = "0x" + keccak256(b"VouchersCollected(address,bytes32,uint256,uint256[])").hex()
+POST_REPORT = (
+    "0x" + keccak256(b"postReport((uint32,uint32,uint32,bytes32),uint256[],bytes)")[:4].hex()
+)
 
 
 class Customer(threading.Thread):
@@ -71,14 +75,14 @@ class Drill:
         machine.init("--input-price 500 --output-price 500")
         machine.edit(r"\[gateway\]", f"[gateway]\ncollectS = {5 if IS_WHOLE else 2}")
         if not IS_WHOLE:
-            machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 1000")
+            machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 500")
             machine.edit(r"\[web\]\nport = \d+", "")
         machine.rpc("evm_setAutomine", not IS_WHOLE)
         machine.run(APPLY)
         machine.rpc("evm_setAutomine", False)
         # Services measure the block time, which the fast set-up must not shorten.
         machine.pass_time(2 * machine.head())
-        machine.rpc("evm_setIntervalMining", 2_000 if IS_WHOLE else 500)
+        machine.rpc("evm_setIntervalMining", BLOCK_MS)
         machine.provider.per_second, machine.provider.lag = (10 if IS_WHOLE else 25), 2
         machine.provider.omits_events = True
         machine.start()
@@ -86,17 +90,19 @@ class Drill:
         self.customer.is_served()
         machine.run("rackstream backup")
         self.recovers("the start, with a rate limit and a back end that lags")
+        if not IS_WHOLE:
+            machine.provider.per_second = 100
 
     def names(self, subject, words):
         def is_named():
             return words in self.machine.problems().get(subject, "")
 
-        self.machine.until(is_named, f"{words!r} in status", pause=3)
+        self.machine.until(is_named, f"{words!r} in status", pause=1)
 
     def recovers(self, fault):
         self.customer.is_served()
         self.machine.until(lambda: self.machine.is_ready(*SENDERS), "readiness")
-        self.machine.until(lambda: not self.machine.problems(), f"recovery from {fault}", 600, 3)
+        self.machine.until(lambda: not self.machine.problems(), f"recovery from {fault}", 600, 1)
         self.say(f"recovered from {fault}")
 
     def collections(self):
@@ -117,20 +123,31 @@ class Drill:
             self.machine.until(lambda: not self.uncollected_usd6(), "collection of all")
             yield
 
-    def reported(self, hours):
-        """Let hours pass, and wait for their reports."""
+    def pass_hours(self, hours):
+        """Until the last of them is closed."""
         self.machine.pass_time(hours * HOUR + 150 - self.machine.now() % HOUR)
+
+    def reported(self, hours):
+        """Let hours pass, and wait for all reports."""
+        if hours:
+            self.pass_hours(hours)
         self.machine.until(
             lambda: self.reported_until() == self.machine.now() // HOUR, "report", 900
         )
 
     def reported_until(self):
-        oracle = self.record()["contracts"]["MetricsOracle"]["address"]
         data = "0x" + (keccak256(b"nextEpoch(uint32)")[:4] + (1).to_bytes(32)).hex()
-        return int(self.machine.rpc("eth_call", {"to": oracle, "data": data}, "latest"), 16)
+        return int(self.machine.rpc("eth_call", {"to": self.oracle(), "data": data}, "latest"), 16)
 
-    def record(self):
-        return json.loads((self.machine.folder / "deployments/84532.json").read_text())
+    def oracle(self):
+        record = json.loads((self.machine.folder / "deployments/84532.json").read_text())
+        return record["contracts"]["MetricsOracle"]["address"]
+
+    def signed(self):
+        """The hours for which the reporter has signed a report, once for each report."""
+        logs = "".join(log.read_text() for log in self.machine.root.glob("*/var/logs/reporter.log"))
+        reports = re.findall(r'"epoch": (\d+), "root": "(\w+)".*"event": "agreed"', logs)
+        return Counter(int(epoch) for epoch, _ in set(reports))
 
     # -- the faults -------------------------------------------------------------------------------
 
@@ -146,19 +163,32 @@ class Drill:
         machine.provider.stuck_at = 0
         self.recovers("a stuck node")
 
+    @contextmanager
     def reorganisation(self):
-        """It removes a collection that is not confirmed yet."""
+        """It removes a collection that is not confirmed yet. The block runs while the gateway waits
+        for its receipt, as if the node lagged."""
         machine = self.machine
-        while True:
-            snapshot, count = machine.rpc("evm_snapshot"), len(self.collections())
-            height, deadline = machine.head(), time.monotonic() + 60
-            while len(self.collections()) == count and machine.head() < height + 4:
-                assert time.monotonic() < deadline
-                time.sleep(0.1)
+        machine.rpc("evm_setIntervalMining", 0)
+        count, snapshots = len(self.collections()), []
+
+        def mine():
+            machine.rpc("evm_mine")
             if len(self.collections()) > count:
-                break
-        machine.rpc("evm_revert", snapshot)
+                return True
+            snapshots.append(machine.rpc("evm_snapshot"))
+            return False
+
+        snapshots.append(machine.rpc("evm_snapshot"))
+        machine.until(mine, "collection", pause=BLOCK_MS / 1_000)
+        machine.rpc("hardhat_mine", hex(2), hex(0))
+        asked = machine.provider.counts["eth_getBlockByNumber"]
+        machine.until(lambda: machine.provider.counts["eth_getBlockByNumber"] > asked + 9, "polls")
+        height = machine.head()
+        machine.rpc("evm_revert", snapshots[-1])
         machine.rpc("evm_mine", machine.now() + 1)
+        machine.rpc("evm_setIntervalMining", BLOCK_MS)
+        machine.until(lambda: machine.head() > height + machine.provider.lag, "longer chain")
+        yield
         machine.until(lambda: len(self.collections()) > count + 1, "collection")
         self.recovers("a reorganisation")
 
@@ -168,7 +198,7 @@ class Drill:
         for name in (*SENDERS, "gas"):
             machine.rpc("hardhat_setBalance", machine.address(name), hex(10**9))
         self.names("gateway", "cannot pay for transactions")
-        assert "gas" in machine.problems()
+        self.names("gas", "coins")
         machine.until(lambda: "cannot pay for transactions" in machine.printed(), "word of serve")
         machine.model_server.stop()
         if IS_WHOLE:
@@ -223,12 +253,13 @@ class Drill:
         self.recovers(f"the replacement of the key {name}")
 
     def restore(self):
-        """An hour is reported after the backup, and another one ends while the machine is down."""
+        """An hour is reported after the backup. The next one ends while the machine is down, or, in
+        the short version, is signed, and its report is mined only after the restore."""
         machine, backup = self.machine, self.machine.root / "old.tar"
         assert all(self.collections()), "a collection was sent twice"
         machine.run(f"rackstream backup {backup}")
+        count, first_hour = len(self.collections()), machine.now() // HOUR
         self.reported(1)
-        count = len(self.collections())
         machine.until(lambda: len(self.collections()) > count + 1, "collection")
         batches = machine.get("gateway", "/v1/batches").text
         password = shutil.copy(machine.folder / "keys/backup.password", machine.root)
@@ -249,12 +280,25 @@ class Drill:
             machine.run(APPLY)
             machine.start()
         else:
+            machine.provider.withholds = POST_REPORT
+            self.pass_hours(1)
+            machine.until(lambda: machine.provider.withheld, "report")
+            # No other transaction may take its nonce.
+            machine.provider.withholds = self.oracle()
             said = machine.run(f"rackstream restore {backup}")
         self.bound_usd6 += round(float(re.findall(r"At most \$([\d.]+)", said)[0]) * 10**6)
         self.customer.is_served()
         log = machine.folder / "var/logs/reporter.log"
         machine.until(lambda: "database is older" in log.read_text(), "word of the reporter")
+        if not IS_WHOLE:
+            machine.until(lambda: machine.is_ready("reporter"), "readiness")
+            self.customer.is_served()
+            machine.provider.withholds = None
+            machine.rpc("eth_sendRawTransaction", machine.provider.withheld[0])
+            self.reported(0)
         self.reported(1)
+        signed = self.signed()
+        assert [signed[first_hour + hour] for hour in range(3)] == [1, 1, 1]
         machine.run("rackstream backup")
         self.recovers("a restore")
         with self.settled():
@@ -307,20 +351,17 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
         for name in ("agent", "reporter", "owner", "gateway", "keeper", "api") if IS_WHOLE else ():
             drill.replace(name)
         drill.stuck_node()
-        drill.reorganisation()
+        with drill.reorganisation():
+            drill.replace("gas")
         drill.no_gas()
         drill.full_disk(disk)
-        drill.replace("gas")
         drill.restore()
 
 
 @pytest.mark.skipif(not IS_WHOLE, reason="part of `make verify KIND=chaos`")
 def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_path):
     with Machine(tmp_path) as machine:
-        archive = ["git", "-C", HERE.parents[2], "archive", "15b924b5", "api"]
-        subprocess.run(["tar", "-xC", tmp_path], input=subprocess.check_output(archive), check=True)
-        current = machine.environment
-        machine.environment = current | {"PYTHONPATH": str(tmp_path / "api")}
+        machine.install("15b924b5")
         assert "No such command" in machine.run("rackstream backup", (2,))
         machine.rpc("evm_setIntervalMining", 100)
         machine.init()
@@ -328,9 +369,7 @@ def test_upgrade__running_machine_of_15b924b__keeps_its_keys_and_charges(tmp_pat
         machine.start()
         drill = Drill(machine)
         machine.until(lambda: (answer := drill.customer.buy()) and answer.is_success, "sale")
-        machine.stop()
 
-        machine.environment = current
         machine.rpc("evm_setIntervalMining", 500)
         machine.rpc("hardhat_setBalance", machine.address("owner"), hex(10**18))
         machine.upgrade()

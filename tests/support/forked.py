@@ -25,7 +25,7 @@ from rackstream.kit.processes import Program
 _SERVICES = ("oracle", "gateway", "agent", "ngram", "web", "keeper", "client", "access")
 _PRELOADED = [
     *(f"rackstream.{name}.__main__" for name in _SERVICES),
-    "rackstream.kit.cli.run",
+    *("rackstream.kit.cli.run", "rackstream.hosting.backup", "rackstream.hosting.apply"),
     # The services import these when they need them.
     *("alembic.command", "httpcore", "uvloop", "web3"),
     *(
@@ -45,6 +45,7 @@ class ForkedProgram(Program):
     def launch(self) -> None:
         # Another path means other code, such as an earlier release.
         has_other_code = self.environment.get("PYTHONPATH") != os.environ.get("PYTHONPATH")
+        has_other_code &= not self.command[2].startswith("tests.")
         if sys.platform != "linux" or has_other_code:
             super().launch()
             return

@@ -19,6 +19,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from rackstream.domain.signing.hashing import keccak256
+
 ACCESS_KEY = "kept-secret-3f9a"
 LOG_BLOCKS = 500
 
@@ -62,11 +64,13 @@ class Hosted:
 
     With `omits_events`, that one answers for blocks that it lacks with the events that it has. With
     `stuck_at`, both have stopped at that block. `per_second` limits requests; 0 is no limit.
+    Transactions that contain `withholds` are accepted, but go into `withheld` and no further.
     """
 
     def __init__(self, node_url: str, folder: Path) -> None:
         self.per_second = self.lag = self.stuck_at = 0
         self.omits_events = False
+        self.withholds, self.withheld = None, []
         self.counts = Counter()
         self._node = node_url.removeprefix("http://")
         self._lock, self._tokens, self._filled_at = threading.Lock(), 0.0, 0.0
@@ -104,6 +108,10 @@ class Hosted:
     def _answer(self, method: str, parameters: list) -> dict:
         if not method.startswith("eth_"):
             raise _Refused(f"the method {method} does not exist")
+        is_transaction = method == "eth_sendRawTransaction"
+        if is_transaction and self.withholds and self.withholds[2:].lower() in parameters[0]:
+            self.withheld.append(parameters[0])
+            return {"result": "0x" + keccak256(bytes.fromhex(parameters[0][2:])).hex()}
         lag = self.stuck_at or random.choice((0, self.lag))
         if not lag and method != "eth_getLogs":
             return self._ask(method, *parameters)

@@ -8,6 +8,7 @@ import re
 import shlex
 import subprocess
 import sys
+import sysconfig
 import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -15,7 +16,7 @@ from pathlib import Path
 import httpx
 
 from rackstream.kit.processes import Program, is_listening, service_environment
-from tests.support.forked import run_forked
+from tests.support.forked import ForkedProgram, run_forked
 from tests.support.ngram import NgramProcess
 from tests.support.operating.hosted import Hosted
 from tests.support.ports import standing_ports
@@ -23,7 +24,8 @@ from tests.support.ports import standing_ports
 HERE = Path(__file__).parent
 _PAGE = (HERE.parents[2] / "docs" / "live.md").read_text()
 _COMMANDS = "".join(re.findall(r"```sh\n(.*?)```", _PAGE, re.DOTALL)).splitlines()
-INIT, APPLY, SERVE = _COMMANDS[1:4]
+INSTALL, INIT, APPLY, SERVE = _COMMANDS[:4]
+_FORKED = "tests.support.operating.command"
 _YES = "y\n" * 9
 
 
@@ -35,7 +37,7 @@ class Machine(ExitStack):
         super().__init__()
         self.root, self.folder = root, root / "rack"
         self.folder.mkdir(parents=True)
-        self.forks = forks
+        self.forks, self.python = forks, sys.executable
         self.seconds_ahead = 0
         self.serve: Program | None = None
 
@@ -99,9 +101,9 @@ class Machine(ExitStack):
         started = time.monotonic()
         # A forked command cannot start processes, as `audit` does.
         if self.forks and words[1] != "audit":
-            done = run_forked("tests.support.operating.command", *words[1:], typed=_YES, **place)
+            done = run_forked(_FORKED, *words[1:], typed=_YES, **place)
         else:
-            command = [sys.executable, "-m", *words]
+            command = [self.python, "-m", *words]
             done = subprocess.run(command, input=_YES, capture_output=True, text=True, **place)
         said = done.stderr + done.stdout
         self._note(f"$ {line}", started, said)
@@ -127,21 +129,56 @@ class Machine(ExitStack):
         return "http://127.0.0.1:" + re.findall(rf"(?s)\[{service}\].*?port = (\d+)", text)[0]
 
     def start(self) -> None:
-        command, log = [sys.executable, "-m", *SERVE.split()], self.root / "serve.log"
-        self.serve = Program("serve", command, self.environment, log, bool, 0, self.folder)
+        program, *arguments = SERVE.split()
+        command = [self.python, "-m", _FORKED if self.forks else program, *arguments]
+        kind = ForkedProgram if self.forks else Program
+        self._launch(kind, command, self.environment, self.folder)
+
+    def _launch(self, kind: type[Program], command: list, environment: dict, folder: Path) -> None:
+        self.serve = kind("serve", command, environment, self.root / "serve.log", bool, 0, folder)
         self.serve.launch()
 
+    def install(self, commit: str) -> None:
+        """Use a commit that pip has installed. Its dependencies are those of the tests."""
+        subprocess.run(
+            [sys.executable, "-m", "venv", "--without-pip", self.root / "venv"], check=True
+        )
+        (packages,) = self.root.glob("venv/lib/python*/site-packages")
+        (packages / "locked.pth").write_text(sysconfig.get_path("purelib"))
+        self.python, self.environment["PYTHONPATH"] = str(self.root / "venv/bin/python"), str(HERE)
+        self._pip(INSTALL, commit)
+
+    def _pip(self, line: str, commit: str) -> None:
+        words = shlex.split(line.replace("git+URL", f"git+{HERE.parents[2].as_uri()}@{commit}"))
+        subprocess.run([self.python, "-m", *words, "--quiet"], check=True)
+
     def upgrade(self) -> None:
-        """The steps of the page's section "Upgrade", once the package is the new one."""
+        """The steps of the page's section "Upgrade", to the checkout's newest commit."""
         section = _PAGE[_PAGE.index("## Upgrade") :]
         (gas,) = re.findall(r"`(weeklyCap = [^`]+)`", section)
         self.edit(r"\Z", f"\n[gas]\n{gas}\n")
         self.edit(r"\[agent\]", f"[agent]\nport = {standing_ports(1)[0]}")
         for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0].splitlines():
-            if line.startswith("rackstream"):
-                self.run(line.partition(">")[0])
+            command, _, file = line.partition(" > ")
+            if line.startswith("pip"):
+                head = ["git", "-C", HERE, "rev-parse", "HEAD"]
+                self._pip(line, subprocess.check_output(head, text=True).strip())
+            elif file:
+                (self.folder / file).write_text(self.run(command))
+            elif line.startswith("rackstream"):
+                self.run(line)
+            elif line == "sudo systemctl stop rackstream":
+                self.stop()
             elif line == "sudo systemctl start rackstream":
-                self.start()
+                self._start_unit(self.folder / "rackstream.service")
+
+    def _start_unit(self, path: Path) -> None:
+        """As systemd does: with only the unit's environment, and not in the machine's folder."""
+        unit = dict(re.findall(r"(?m)^(\w+)=(.*)", path.read_text()))
+        variables = shlex.split(Path(unit["EnvironmentFile"]).read_text())
+        environment = dict(variable.split("=", 1) for variable in variables)
+        environment["HOME"] = str(self.root)
+        self._launch(Program, shlex.split(unit["ExecStart"]), environment, self.root)
 
     def stop(self) -> None:
         if self.serve is not None:
@@ -155,7 +192,7 @@ class Machine(ExitStack):
     def printed(self) -> str:
         return (self.root / "serve.log").read_text()
 
-    def until(self, found, what: str, seconds: float = 180, pause: float = 0.5):
+    def until(self, found, what: str, seconds: float = 180, pause: float = 0.2):
         started = time.monotonic()
         deadline = started + seconds
         while not (result := found()):
