@@ -38,7 +38,7 @@ MAY_IMPORT = {
     "clock": set(),
     "version": set(),
     "concurrency": set(),
-    "proxies": set(),
+    "proxies": {"errors"},
     "http_client": {"proxies"},
     "tls": set(),
     "config_files": {"errors"},

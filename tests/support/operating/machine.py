@@ -149,7 +149,9 @@ class Machine(ExitStack):
         self._pip(INSTALL, commit)
 
     def _pip(self, line: str, commit: str) -> None:
-        words = shlex.split(line.replace("git+URL", f"git+{HERE.parents[2].as_uri()}@{commit}"))
+        # Older versions of pip refuse a URL without a host.
+        url = HERE.parents[2].as_uri().replace("file://", "file://localhost")
+        words = shlex.split(line.replace("git+URL", f"git+{url}@{commit}"))
         subprocess.run([self.python, "-m", *words, "--quiet"], check=True)
 
     def upgrade(self) -> None:
