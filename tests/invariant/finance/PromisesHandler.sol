@@ -79,7 +79,12 @@ contract PromisesHandler is PromisesWorld {
         if ((seed >> 128) % 3 != 0) _ballot(call, seed >> 136);
         if ((seed >> 192) % 4 == 0) _warp(time + ((seed >> 200) % 4 == 0 ? 90 days : 14 days));
         _act(call);
-        if (call == Call.Refinance) _deposit(spare, _lender(seed >> 208), seed >> 216);
+        if (call != Call.Refinance || spare.refinances() == address(0)) return;
+        // The old loan may default first, and lenders may lend in parts.
+        if ((seed >> 208) % 2 == 0) _warp(time + 61 days);
+        for (uint256 i = 0; i < 3; ++i) {
+            _deposit(spare, _lender(seed >> 216), _mixed(seed ^ i));
+        }
     }
 
     /// @notice The holders vote on their own, or trade. Equation 21.
@@ -233,9 +238,22 @@ contract PromisesHandler is PromisesWorld {
         if (choice < 3) return _deposit(choice < 2 ? spare : facility, account, seed >> 32);
         if (choice == 3) return _repay(facility, _bound(seed >> 32, 1, 50_000e6));
         if (choice > 4) return _tryToEnforce((seed >> 32) % 2 == 0 ? 0 : _bound(seed >> 40, 0, 2_500_000e6));
-        address seller = (seed >> 32) % 2 == 0 ? facility.agent() : _lender(seed >> 24);
-        uint256 amount = _bound(seed >> 40, 0, facility.balanceOf(seller));
-        _try(seller, address(facility), abi.encodeCall(facility.transfer, (account, amount)));
+        _sellStake(facility.totalSupply() == 0 ? senior : facility, seed >> 24);
+    }
+
+    /// @dev In up to three parts, so that the seller can fall behind a lender who does not buy the last.
+    function _sellStake(Facility facility, uint256 seed) private {
+        address seller = seed % 4 == 0 ? _lender(seed >> 8) : facility.agent();
+        uint256 stake = facility.balanceOf(seller);
+        for (uint256 i = 0; i <= (seed >> 16) % 3; ++i) {
+            uint256 amount = stake * ((seed >> 32 + 8 * i) % 9) / 16;
+            _try(
+                seller,
+                address(facility),
+                abi.encodeCall(facility.transfer, (_lender((seed >> 24) + i), amount))
+            );
+            _watchLoans();
+        }
     }
 
     /// @dev Equations 19 and 20.
@@ -269,11 +287,9 @@ contract PromisesHandler is PromisesWorld {
                 )) continue;
             uint256 stake = facility.balanceOf(account);
             _keeps(1, facility.isInDefault(), "a sound loan was enforced");
-            _keeps(
-                6,
-                stake == _largestStake(facility) || 4 * stake > facility.totalSupply(),
-                "a small lender enforced"
-            );
+            bool isLarge = stake == _largestStake(facility) || 4 * stake > facility.totalSupply();
+            bool isYearLate = stake != 0 && time > _notes().liveAt + 60 days + 365 days;
+            _keeps(6, isLarge || isYearLate, "a small lender enforced");
             _keeps(10, !_notes().isLost[account], "a lost wallet enforced");
             _noteAuction(true, bidUsd6);
         }
