@@ -124,10 +124,9 @@ class Suites:
             *([self._forge("examples", examples, _ONCE | linking)] if own and linking else []),
             *([self._forge("forge", own or tests, _FEW | linking)] if tests else []),
         ]
-        own_units = f"tests/unit/contracts/{module}"
-        if tests and not own and own_units in units:
+        if tests and not own and (own_units := self._own_units(source)):
             # Other modules' forge tests only set this one up.
-            first = [self._pytest("own unit", [own_units])]
+            first = [self._pytest("own unit", own_units)]
         later = [
             *([self._pytest("unit", units)] if units else []),
             *([self._forge("forge at length", tests, linking)] if tests else []),
@@ -138,6 +137,18 @@ class Suites:
             replace(stage, rebuilt=rebuilt) if linking and stage.is_forge else stage
             for stage in ((first or later[:1]) if self._is_quick else first + later)
         ]
+
+    def _own_units(self, source: str) -> list[str]:
+        """The unit tests of a source's module: first those named after it, last after another."""
+        module = source.split("/")[1]
+
+        def rank(test: str) -> tuple[int, str]:
+            name = Path(test).stem.removeprefix("test_").replace("_", "")
+            sources = self._below(f"contracts/{module}/")
+            named = {each for each in sources if name.startswith(Path(each).stem.lower())}
+            return (0 if source in named else 2 if named else 1), test
+
+        return sorted(self._below(f"tests/unit/contracts/{module}/test_"), key=rank)
 
     def _forge(self, name: str, tests: list[str], settings: Mapping[str, str]) -> Stage:
         threads = max(1, (os.cpu_count() or 2) // 2)
@@ -159,6 +170,7 @@ class Suites:
             file
             for file in self._below("contracts/", "scripts/_lib/", "api/", "tests/support/")
             | self._below(*(test if test.endswith(".py") else f"{test}/" for test in tests))
+            | self._below(*(f"{Path(test).parent}/conftest.py" for test in tests))
             | self._below("tests/model/", "tests/conftest.py", "pyproject.toml", *_SETTINGS)
             if not file.startswith("tests/model/test_") or file in tests
         }

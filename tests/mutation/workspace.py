@@ -69,6 +69,8 @@ class Workspace:
                     path.unlink()
         for name, content in files.items():
             self._write(name, content)
+        if settings := files.get("ape-config.yaml"):
+            self._write("ape-config.yaml", settings.replace(b"optimize: true", b"optimize: false"))
         for name in _LINKS:
             link = self.folder / name
             link.parent.mkdir(parents=True, exist_ok=True)

@@ -77,8 +77,10 @@ def test_stages__forge_tests_only_of_other_modules__its_own_unit_tests_first():
     uses_till = {
         "tests/invariant/share/Till.t.sol": b'import "../../../contracts/payments/Till.sol";'
     }
-    (first,) = Suites(FILES | uses_till, is_quick=True).stages("contracts/payments/Till.sol")
-    assert first.command[-1] == "tests/unit/contracts/payments"
+    named = "tests/unit/contracts/payments/test_till_open.py"
+    suites = Suites(FILES | uses_till | {named: b""}, is_quick=True)
+    (first,) = suites.stages("contracts/payments/Till.sol")
+    assert first.command[3:] == (named, "tests/unit/contracts/payments/test_collect.py")
 
 
 def test_stages__of_a_source_without_forge_tests__on_a_chain_only():

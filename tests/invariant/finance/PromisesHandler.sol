@@ -59,12 +59,13 @@ contract PromisesHandler is PromisesWorld {
     // ------------------------------------------------------------------ offices and holders
 
     /// @notice Sponsor, trustee and each lender mostly agree to a call, and sometimes object or say nothing. The holders
-    ///         may vote, and everybody may wait. Then a stranger tries the call.
+    ///         may vote. A stranger tries the call, and perhaps again after a wait.
     function offices(uint256 seed) public watched {
         seed = _mixed(seed);
         Call call = Call((seed >> 8) % CALLS);
         if (seed % 6 == 0) call = Call.Refinance;
         if (seed % 6 == 1) call = Call(uint256(Call.SellForNothing) + (seed >> 8) % 3);
+        if (seed % 6 == 2) call = Call.NewSupplier;
         (address target, bytes memory data) = _call(call);
         for (uint256 i = 0; i < 2 + LENDERS; ++i) {
             address account = i == 0 ? vehicle.sponsor() : i == 1 ? TRUSTEE : _lender(i);
@@ -77,8 +78,10 @@ contract PromisesHandler is PromisesWorld {
             }
         }
         if ((seed >> 128) % 3 != 0) _ballot(call, seed >> 136);
-        if ((seed >> 192) % 4 == 0) _warp(time + ((seed >> 200) % 4 == 0 ? 90 days : 14 days));
-        _act(call);
+        if (!_act(call) && (seed >> 192) % 2 == 0) {
+            _warp(time + ((seed >> 200) % 8 == 0 ? 90 days : 14 days));
+            _act(call);
+        }
         if (call != Call.Refinance || spare.refinances() == address(0)) return;
         // The old loan may default first, and lenders may lend in parts.
         if ((seed >> 208) % 2 == 0) _warp(time + 61 days);
@@ -152,12 +155,12 @@ contract PromisesHandler is PromisesWorld {
         );
     }
 
-    function _act(Call call) private {
+    function _act(Call call) private returns (bool) {
         (address target, bytes memory data) = _call(call);
         bool hasTrustee = vehicle.consentOf(target, data, Office.Trustee).agreed;
         bool isSale = call >= Call.SellForNothing && call <= Call.SellWell;
         if (isSale) _fund(BUYER, address(vehicle), _priceOf(call));
-        if (!_try(STRANGER, address(vehicle), abi.encodeCall(vehicle.act, (target, data)))) return;
+        if (!_try(STRANGER, address(vehicle), abi.encodeCall(vehicle.act, (target, data)))) return false;
         require(hasTrustee || call <= Call.NewOperator, "the holders alone decided more than roles");
         uint256 yesAt = _notes().yesAt[call];
         delete _notes().yesAt[call];
@@ -170,6 +173,7 @@ contract PromisesHandler is PromisesWorld {
             _watchLendersYes(call);
         }
         _keeps(4, call <= Call.FairLoan, "a loan is too large, too dear or due too fast");
+        return true;
     }
 
     function _watchLendersYes(Call call) private {
