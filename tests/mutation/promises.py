@@ -14,8 +14,9 @@ from tests.mutation.suites import Suites
 from tests.mutation.workspace import Workspace, snapshot
 
 ROOT = Path(__file__).resolve().parents[2]
-SECONDS = 900
-DEPTH = "3000"
+SECONDS = 1800
+DEPTH = "20000"
+"""A search ends at the first broken promise."""
 
 MUTANTS = (
     ("finance/Covenants", "if (!hasYes && ", "if (!hasYes && kind != CallKind.WindUp && ", "sale"),

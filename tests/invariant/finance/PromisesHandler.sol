@@ -29,8 +29,9 @@ contract PromisesHandler is PromisesWorld {
         _watchMoney();
     }
 
-    function _mixed(uint256 seed) private pure returns (uint256) {
-        return uint256(keccak256(abi.encode(seed)));
+    /// @dev forge often repeats a value, which would repeat the action.
+    function _mixed(uint256 seed) private view returns (uint256) {
+        return uint256(keccak256(abi.encode(seed, time)));
     }
 
     /// @notice One action of a party that `seed` picks.
@@ -329,7 +330,8 @@ contract PromisesHandler is PromisesWorld {
         if (seed % 4 == 0) return _withdraw(account);
         _tryToEnforce(0);
         uint256 highest = _notes().highestUsd6;
-        uint256 amount = _bound(seed >> 16, highest, highest + 4_000_000e6);
+        uint256 amount =
+            seed % 2 == 1 ? auction.minBidUsd6() : _bound(seed >> 16, highest, highest + 4_000_000e6);
         _fund(account, address(auction), amount);
         if (!_try(account, address(auction), abi.encodeCall(auction.bid, (amount)))) return;
         require(amount > highest, "a bid was too low");
@@ -367,7 +369,7 @@ contract PromisesHandler is PromisesWorld {
     function thief(uint256 seed) public watched {
         seed = _mixed(seed);
         Notes storage notes = _notes();
-        if (seed % 3 == 0 && !notes.isLost[ALICE] && !notes.isLost[LENDER]) {
+        if (seed % 6 == 0 && !notes.isLost[ALICE] && !notes.isLost[LENDER]) {
             address lost = (seed >> 8) % 2 == 0 ? ALICE : LENDER;
             _recoverElsewhere(lost);
             notes.isLost[lost] = true;
@@ -396,6 +398,7 @@ contract PromisesHandler is PromisesWorld {
         _act(Call(_mixed(seed) % CALLS));
         if (auction.lot().endsAt > time) _warp(auction.lot().endsAt);
         _endAuction();
+        if (!vehicle.canRetire()) wait(seed);
     }
 
     /// @dev Equation 16.
