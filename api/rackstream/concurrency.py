@@ -4,10 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sized
-from typing import TypeVar
+from typing import Any, Final, TypeVar
 
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
+
+_CLEANUP_SECONDS: Final = 10.0
+
+
+async def cancel(*tasks: asyncio.Future[Any]) -> None:
+    """Cancel tasks, and wait until they have ended. One that still runs after ten seconds is
+    cancelled again: Python 3.11's `wait_for`, as in SQLAlchemy's pool, can lose a cancellation.
+    """
+    while running := [task for task in tasks if task.cancel()]:
+        await asyncio.wait(running, timeout=_CLEANUP_SECONDS)
 
 
 async def map_concurrently(

@@ -23,6 +23,7 @@ from typing import Final
 import httpx
 
 from rackstream.chain import deployments
+from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
@@ -201,9 +202,7 @@ async def _look_after(config: Config, supervisor: Supervisor, say: Say) -> list[
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return done.pop().result() or []
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
+        await cancel(*tasks)
         await platform.client.close()
 
 

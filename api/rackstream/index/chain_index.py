@@ -19,6 +19,7 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import Block
+from rackstream.concurrency import cancel
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import NotStarted, StoreUnavailable
 from rackstream.index.comparison import ACCOUNTS_PER_MINUTE, IndexComparison
@@ -96,8 +97,7 @@ class ChainIndex:
         try:
             yield
         finally:
-            work.cancel()
-            await asyncio.wait([work])
+            await cancel(work)
             await self._database.close()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:

@@ -18,6 +18,7 @@ import structlog
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
+from rackstream.concurrency import cancel
 from rackstream.errors import (
     ChainError,
     ConfigurationError,
@@ -52,8 +53,15 @@ async def supervise(
     unavailable is restarted after the shortest pause.
     """
     async with asyncio.TaskGroup() as group:
-        for name, loop in loops.items():
+        tasks = [
             group.create_task(_keep_running(name, loop, metrics), name=name)
+            for name, loop in loops.items()
+        ]
+        try:
+            await asyncio.Future()
+        finally:
+            # The group would cancel each loop only once.
+            await cancel(*tasks)
 
 
 async def _keep_running(

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
+from contextlib import suppress
 from http import HTTPStatus
 
 import httpx
 import pytest
 from fastapi import FastAPI
 
+from rackstream import concurrency
 from rackstream.errors import (
     BadSignature,
     ChainUnavailable,
@@ -69,6 +71,23 @@ async def test_supervise__loop_crashes__restarted_and_counted(monkeypatch):
     with pytest.raises(asyncio.CancelledError):
         await work
     assert b'rackstream_loop_crashes_total{loop="crashing"}' in metrics.text()
+
+
+async def test_supervise__loop_loses_its_cancellation__still_ends(monkeypatch):
+    monkeypatch.setattr(concurrency, "_CLEANUP_SECONDS", 0.01)
+    is_working = asyncio.Event()
+
+    async def deaf() -> None:
+        is_working.set()
+        with suppress(asyncio.CancelledError):
+            await asyncio.Future()
+        await asyncio.Future()
+
+    work = asyncio.create_task(lifecycle.supervise({"deaf": deaf}, Metrics()))
+    await is_working.wait()
+    work.cancel()
+    await asyncio.wait([work], timeout=30)
+    assert work.cancelled()
 
 
 async def test_supervise__node_answers_nonsense_for_a_while__not_counted_as_a_crash(monkeypatch):

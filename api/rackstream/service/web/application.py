@@ -11,6 +11,7 @@ from typing import Any
 from fastapi import APIRouter, FastAPI
 from fastapi.responses import HTMLResponse, RedirectResponse
 
+from rackstream.concurrency import cancel
 from rackstream.service.web import problems
 from rackstream.service.web.docs_page import render
 from rackstream.service.web.openapi import ProblemModel
@@ -41,8 +42,7 @@ def running(
         try:
             yield
         finally:
-            work.cancel()
-            await asyncio.wait([work])
+            await cancel(work)
 
     return lifespan
 
