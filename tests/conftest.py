@@ -30,6 +30,7 @@ from tests.support.record import deploy_system
 from tests.support.scenario import Scenario
 from tests.support.search import configure_search
 from tests.support.shared_rollout import SharedRollout
+from tests.support.strict_reverts import make_reverts_strict
 from tests.support.system import System
 
 __all__ = ["database", "migrated", "postgres", "url"]
@@ -45,6 +46,7 @@ def pytest_configure() -> None:
     # `up` writes a profile, which must not replace the developer's own.
     os.environ["XDG_CONFIG_HOME"] = _config_home.name
     make_lean()
+    make_reverts_strict()
     configure_search()
     # httpx reads all root certificates for every client, which takes 40 ms. Tests make thousands.
     httpx_transport.create_ssl_context = cache(httpx_transport.create_ssl_context)

@@ -229,7 +229,15 @@ def _call_or(otherwise: Any) -> Any:
         request = {"to": self.address, "data": HexBytes(data).to_0x_hex()}
         if "sender" in options:
             request["from"] = str(options["sender"])
-        return self._decode_returndata(self.provider._eth_call([request, "latest"]))
+        answer = self.provider.web3.provider.make_request("eth_call", [request, "latest"])
+        if "error" not in answer:
+            return self._decode_returndata(HexBytes(answer["result"]))
+        # Ape would read the node's message, in which a custom error's arguments are garbled.
+        try:
+            raise_contract_logic_error_on_revert(answer)
+        except Exception as error:
+            raise self.provider.get_virtual_machine_error(error) from error
+        raise ProviderError(answer["error"]["message"])
 
     return call
 

@@ -96,9 +96,14 @@ def test_get_role_admin__over_no_cluster__admin(authority, role):
     "power", [roles.ISSUER, roles.OPERATOR, roles.TRUSTEE, roles.TRANSFER_AGENT, 99]
 )
 def test_set_role_admin__power_over_a_cluster__refused_even_to_the_admin(authority, admin, power):
-    role = roles.over(power, 1)
-    with ape.reverts(authority.Authority_AdminIsDerived, roleId=role):
-        authority.setRoleAdmin(role, roles.ADMIN_ROLE, sender=admin)
+    for role in (roles.over(power, 1), roles.over(power, 2**31)):
+        with ape.reverts(authority.Authority_AdminIsDerived, roleId=role):
+            authority.setRoleAdmin(role, roles.ADMIN_ROLE, sender=admin)
+
+
+def test_set_role_admin__role_of_the_platform__takes_effect(authority, admin):
+    authority.setRoleAdmin(roles.GUARDIAN_ROLE, roles.REGISTRAR_ROLE, sender=admin)
+    assert authority.getRoleAdmin(roles.GUARDIAN_ROLE) == roles.REGISTRAR_ROLE
 
 
 def test_grant_role__issuer_appoints_operator__who_may_be_dismissed(

@@ -135,9 +135,11 @@ def test_challenge__twice__refused_also_once_it_is_settled(court, report):
         court.challenge(report)
 
 
-def test_challenge__root_of_another_report__refused(court, report, clusters):
+def test_challenge__root_of_another_report__refused(court, clusters, first_epoch):
     """Also one of the same epoch, which named the cluster when it was not its turn any more."""
-    other = court.group.report(report.epoch + 1, *clusters)
+    report, other = (court.group.report(first_epoch + later, *clusters) for later in (0, 1))
+    travel_to(end_of(other.epoch))
+    court.post(report)
     court.post(other)
     again = court.group.report(report.epoch, *clusters, salt=1)
     unknown = replace(report, salt=2)
@@ -240,4 +242,4 @@ def test_challenge__two_of_them__two_bonds_wait(court, report):
     assert court.stablecoin.balanceOf(court.challenger) == before - 2 * CHALLENGE_BOND
     court.holds_exactly([court.challenger, court.disputes.TREASURY()], 2)
     with ape.reverts(court.disputes.Disputes_NothingOwed, account=court.challenger.address):
-        court.disputes.pay(court.challenger, sender=court.challenger)
+        court.disputes.pay(court.challenger, sender=court.arbiter)

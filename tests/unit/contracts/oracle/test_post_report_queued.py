@@ -27,10 +27,11 @@ def _window(oracle: ContractInstance, oracle_admin: AccountAPI, group: ReporterG
 
 @pytest.mark.usefixtures("_window")
 def test_post_report__window__posted_and_not_counted(group, oracle, cluster_id, first_epoch):
-    report = group.report(first_epoch, cluster_id)
+    report = group.report(first_epoch, Figures(cluster_id, energy_wh=2**32 - 1))
     posted_at = end_of(first_epoch) + 5
     receipt = group.post_at(posted_at, report)
 
+    assert oracle.postedFigures(cluster_id, first_epoch)[0] == report.words[0]
     assert group.reading(cluster_id) == Reading()
     assert group.events(receipt, "FiguresFinal") == []
     assert group.events(receipt, "FiguresPosted") == [

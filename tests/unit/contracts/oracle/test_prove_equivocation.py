@@ -60,7 +60,7 @@ def test_prove__other_figures_of_one_cluster__bond_lost_and_reward_owed(
     # What is left is the others' bonds, to the last unit.
     assert stablecoin.balanceOf(registry) == 4 * BOND
     with ape.reverts(registry.ReporterRegistry_NothingOwed, account=attacker.address):
-        registry.pay(attacker, sender=attacker)
+        registry.pay(attacker, sender=operator)
 
 
 @pytest.mark.parametrize("what", ["samples", "figures under one root", "order of the two"])
@@ -108,7 +108,7 @@ def test_prove__other_clusters__refused(seated, report, attacker):
     second = signed(seated.report(EPOCH, 4, 6), key(seated))
     with ape.reverts(registry.ReporterRegistry_DifferentClusters, first=3, second=4):
         registry.proveEquivocation(first, second, 0, 0, sender=attacker)
-    for indexes, at in (((3, 0), (3, 3)), ((0, 2), (2, 2))):
+    for indexes, at in (((3, 0), (3, 3)), ((0, 2), (2, 2)), ((4, 0), (4, 3))):
         with ape.reverts(registry.ReporterRegistry_NoSuchFigures, index=at[0], count=at[1]):
             registry.proveEquivocation(first, second, *indexes, sender=attacker)
 

@@ -6,6 +6,7 @@ import ape
 import pytest
 from ape import chain
 from eth_account import Account
+from eth_utils import keccak
 
 from tests.support import built
 from tests.support.hostile import Vice
@@ -185,6 +186,21 @@ def test_register__stablecoin_that_arrives_in_part__refused_with_what_did(
     with ape.reverts(registry.ReporterRegistry_Short, amountUsd6=BOND, receivedUsd6=received):
         registry.register(key.address, proof, BOND, sender=operator)
     assert registry.reporter(operator).bondUsd6 == 0
+
+
+def test_add_bond__stablecoin_calls_it_again__that_call_is_refused(system, deployer, operators):
+    operator, key = operators.accounts[0], key_of("own")
+    usd = deployer.deploy(built.HostileUsd, 6)
+    registry = deployer.deploy(
+        built.ReporterRegistry, deployer, system.authority, system.oracle, usd
+    )
+    usd.rebase(operator, BOND, sender=deployer)
+    usd.approve(registry, BOND, sender=operator)
+    usd.callBack(registry, registry.addBond.encode_input(0), sender=deployer)
+    proof = possession(registry, str(operator.address), key)
+    registry.register(key.address, proof, BOND, sender=operator)
+    (answer,) = usd.answers()
+    assert answer.result == keccak(text="ReentrancyGuardReentrantCall()")[:4]
 
 
 def test_constructor__stablecoin_of_other_decimals__refused(system, deployer):

@@ -160,8 +160,9 @@ def test_schedule_signer__in_no_set__at_once_and_nothing_stays_scheduled(seated)
     registry.scheduleSet([stays.address], sender=seated.oracle_admin)
     travel_to(chain.blocks.head.timestamp + DAY)
     registry.activate(sender=goes)
-    receipt = seated.rotate(goes, key_of("fresh"))
-    assert len(receipt.decode_logs(registry.SignerChanged)) == 1
+    older = registry.reporter(goes).signer
+    (event,) = seated.rotate(goes, key_of("fresh")).decode_logs(registry.SignerChanged)
+    assert (event.operator, event.previousSigner) == (goes, older)
     assert registry.reporter(goes) == (
         key_of("fresh").address, 0, "0x" + "00" * 20, 0, BOND,
     )  # fmt: skip
