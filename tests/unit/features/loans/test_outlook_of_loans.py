@@ -1,6 +1,5 @@
 """An outlook starts from a cluster's real loans."""
 
-import pytest
 from ape import chain
 
 from tests.support.borrowing import PRINCIPAL
@@ -19,9 +18,9 @@ def test_outlook__a_running_loan__first_pays_what_the_contract_has_due(lent, ter
 
     now, paid = to_lenders(terminal)
 
-    due = lent.facility.serviceDueUsd6(now + 730 * 3_600)
-    # The model rounds the interest so far and the month's interest up, each by itself.
-    assert paid[0] == pytest.approx(due, abs=1)
+    due = lent.facility.serviceDueUsd6(now // 3_600 * 3_600 + 730 * 3_600)
+    # The outlook starts with the present hour, and rounds the debt up by 0.01 % of the hardware.
+    assert due <= paid[0] < due + PRINCIPAL // 2_000
     assert PRINCIPAL < sum(paid[:12]) == sum(paid)
 
 
