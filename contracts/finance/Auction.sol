@@ -278,6 +278,11 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IAuction
+    function isSelling() external view returns (bool) {
+        return isRunning() || block.timestamp < _lowerUntil;
+    }
+
+    /// @inheritdoc IAuction
     function lot() external view returns (Lot memory) {
         return _lot;
     }

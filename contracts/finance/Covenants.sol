@@ -178,12 +178,18 @@ contract Covenants is ICovenants {
         RoutineLimits memory limits = VEHICLE.routineLimits();
         // Until the cluster is live, nobody has lent against GPUs that could go missing.
         uint256 fewest = _firstEpoch() == 0 ? 1 : current.gpuCount;
-        // A value that was raised above its cap by vote must not block the replacement of a GPU.
-        uint256 max = Math.max(limits.maxGpus, current.gpuCount);
-        _check("gpuCount", gpus, fewest, max);
-        _check("tariffUsd6PerKwh", tariff, 0, Math.max(limits.maxTariffUsd6PerKwh, current.tariffUsd6PerKwh));
-        max = Math.max(limits.maxContractedRateUsd6PerGpuHour, current.contractedRateUsd6PerGpuHour);
-        _check("contractedRateUsd6PerGpuHour", rate, 0, max);
+        // A price above its cap was agreed with the other values as they are. It must not block the replacement of a GPU.
+        if (
+            current.tariffUsd6PerKwh > limits.maxTariffUsd6PerKwh
+                || current.contractedRateUsd6PerGpuHour > limits.maxContractedRateUsd6PerGpuHour
+        ) {
+            limits = RoutineLimits(
+                current.gpuCount, current.tariffUsd6PerKwh, current.contractedRateUsd6PerGpuHour
+            );
+        }
+        _check("gpuCount", gpus, fewest, limits.maxGpus);
+        _check("tariffUsd6PerKwh", tariff, 0, limits.maxTariffUsd6PerKwh);
+        _check("contractedRateUsd6PerGpuHour", rate, 0, limits.maxContractedRateUsd6PerGpuHour);
     }
 
     function _check(string memory term, uint256 value, uint256 min, uint256 max) private pure {
@@ -227,7 +233,7 @@ contract Covenants is ICovenants {
             }
         }
         address[] memory facilities = VEHICLE.facilities();
-        (bool isAhead, bool isAuction) = (true, IAuction(VEHICLE.auction()).isRunning());
+        (bool isAhead, bool isAuction) = (true, IAuction(VEHICLE.auction()).isSelling());
         for (uint256 i = 0; i < facilities.length; ++i) {
             address other = facilities[i];
             if (other == msg.sender) isAhead = false;

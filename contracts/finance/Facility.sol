@@ -263,7 +263,7 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         loan_.lentUsd6 += uint64(assets);
         loan_.principalUsd6 += uint64(assets);
         address refinanced = _book.refinanced;
-        uint256 left = refinanced == address(0) ? _book.limitUsd6 - loan_.lentUsd6 : limitUsd6 - assets;
+        uint256 left = refinanced == address(0) ? _book.limitUsd6 - loan_.lentUsd6 : 0;
         // Less than a dollar may be too little for a vault share, so lending ends without it.
         if (left < MIN_SUPPLY) loan_.startsAt = uint40(block.timestamp);
         _loan = loan_;
@@ -283,7 +283,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     }
 
     function _payee() private view returns (address) {
-        return _book.refinanced == address(0) ? _covenants().payee() : _book.refinanced;
+        if (_book.refinanced != address(0)) return _book.refinanced;
+        return Payees.successorOf(SHARE, _covenants().payee());
     }
 
     function _covenants() private view returns (ICovenants) {
@@ -555,9 +556,9 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
     /// @inheritdoc ILendingVault
     function minMint() public view returns (uint256 shares) {
         IFacility refinanced = IFacility(_book.refinanced);
-        if (address(refinanced) != address(0) && (refinanced.isInDefault() || refinanced.isSwept())) {
+        if (address(refinanced) != address(0)) {
             // Interest accrues while the deposit waits to be mined.
-            return MIN_SUPPLY.max(previewDeposit(refinanced.debtUsd6().saturatingSub(MIN_SUPPLY / 2)));
+            return MIN_SUPPLY.max(refinanced.debtUsd6().saturatingSub(MIN_SUPPLY / 2));
         }
         if (totalSupply() != 0) return 1;
         shares = uint256(_book.limitUsd6) * MIN_FIRST_DEPOSIT_BPS / BPS;

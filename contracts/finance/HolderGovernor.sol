@@ -17,7 +17,6 @@ import {Powers} from "../access/Powers.sol";
 import {IHoldingRules} from "../compliance/interfaces/IHoldingRules.sol";
 import {IIdentityRegistry} from "../compliance/interfaces/IIdentityRegistry.sol";
 import {Epochs} from "../libraries/Epochs.sol";
-import {OperatingCost} from "../libraries/OperatingCost.sol";
 import {ClusterSpec, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
 import {IRelatedParties} from "../registry/interfaces/IRelatedParties.sol";
 import {ClusterId} from "../types/ClusterId.sol";
@@ -46,7 +45,7 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
     uint256 public constant QUORUM_BPS = 2000;
     uint256 public constant PROPOSAL_BPS = 100;
 
-    /// @notice A vote can raise the highest cost, and the reserve's share, to this multiple of what was offered.
+    /// @notice A vote can raise the capped prices, and the reserve's share, to this multiple of what was offered.
     uint256 public constant MAX_RAISE = 2;
 
     uint256 private constant BPS = 10_000;
@@ -133,32 +132,24 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         // slither-disable-next-line unused-return
         (ClusterSpec memory offered,) = REGISTRY.specAt(clusterId, 0);
         RoutineLimits memory caps = IVehicle(vehicle).routineLimits();
-        if (spec.gpuCount < caps.maxGpus && !IVehicle(vehicle).delivery().isComplete) {
-            revert HolderGovernor_GpusNotDelivered(spec.gpuCount, caps.maxGpus);
-        }
-        (uint256 cost, uint256 limit) =
-            (_maxHourlyCostUp(spec, caps), MAX_RAISE * _maxHourlyCostUp(offered, caps));
-        if (cost > limit) revert HolderGovernor_CostTooHigh(cost, limit);
-        limit = MAX_RAISE * offered.reserveShareBps;
-        if (spec.reserveShareBps > limit) revert HolderGovernor_ReserveTooHigh(spec.reserveShareBps, limit);
+        (uint256 tariff, uint256 rate) = (spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour);
+        _check("tariffUsd6PerKwh", tariff, 0, MAX_RAISE * caps.maxTariffUsd6PerKwh);
+        _check("contractedRateUsd6PerGpuHour", rate, 0, MAX_RAISE * caps.maxContractedRateUsd6PerGpuHour);
+        _check("reserveShareBps", spec.reserveShareBps, 0, MAX_RAISE * offered.reserveShareBps);
+        // These multiply the prices, which the TRUSTEE can later raise to their caps alone.
+        _check("gpuMaxPowerWatts", spec.gpuMaxPowerWatts, 0, offered.gpuMaxPowerWatts);
+        _check("pueBps", spec.pueBps, 0, offered.pueBps);
+        uint256 fewest = IVehicle(vehicle).delivery().isComplete ? 1 : caps.maxGpus;
+        _check("gpuCount", spec.gpuCount, fewest, caps.maxGpus);
+        // A shorter life would lower the floor of a sale.
+        uint256 life = offered.depreciationLifeSeconds;
+        _check("depreciationLifeSeconds", spec.depreciationLifeSeconds, life, life);
     }
 
-    /// @dev In 10⁻⁶ dollars. A value below its cap counts as the cap, since the TRUSTEE can raise it alone.
-    function _maxHourlyCostUp(ClusterSpec memory spec, RoutineLimits memory caps)
-        private
-        pure
-        returns (uint256)
-    {
-        OperatingCost.Terms memory terms = OperatingCost.Terms({
-            gpuCount: uint32(Math.max(spec.gpuCount, caps.maxGpus)),
-            gpuMaxPowerWatts: spec.gpuMaxPowerWatts,
-            pueBps: spec.pueBps,
-            tariffUsd6PerKwh: uint32(Math.max(spec.tariffUsd6PerKwh, caps.maxTariffUsd6PerKwh)),
-            contractedRateUsd6PerGpuHour: uint32(
-                Math.max(spec.contractedRateUsd6PerGpuHour, caps.maxContractedRateUsd6PerGpuHour)
-            )
-        });
-        return Math.ceilDiv(OperatingCost.maximum(terms, Epochs.EPOCH_SECONDS), OperatingCost.SCALE);
+    function _check(string memory term, uint256 value, uint256 minimum, uint256 maximum) private pure {
+        if (value < minimum || value > maximum) {
+            revert HolderGovernor_TermOutOfRange(term, value, minimum, maximum);
+        }
     }
 
     /// @inheritdoc IHolderGovernor

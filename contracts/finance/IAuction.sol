@@ -31,7 +31,7 @@ struct Lot {
 ///
 ///         **The floor** is `ICovenants.firstFloorUsd6` at the opening. An auction fails if it ends below its floor.
 ///         One that opens within BIDDING_SECONDS of that end has three quarters of its floor, rounded up, unless the
-///         failed one was enforced and no facility is in default any more.
+///         failed one was enforced and no facility is in default at that opening.
 ///
 ///         **A sale leaves a facility short only if it is enforced, and that facility or a more senior one is in
 ///         default.** Opening and closing both check this, after distributing the cluster's income. Interest accrues
@@ -108,6 +108,9 @@ interface IAuction {
 
     /// @notice Whether an auction was opened and has neither closed nor expired.
     function isRunning() external view returns (bool);
+
+    /// @notice Whether an auction is running, or has failed so recently that the next could start lower.
+    function isSelling() external view returns (bool);
 
     function lot() external view returns (Lot memory);
 

@@ -61,7 +61,7 @@ interface ICovenants {
     ///         GPUs count that ever passed, or that the Offering can still pay for.
     function firstFloorUsd6() external view returns (uint256);
 
-    /// @notice The Offering's current payee. It receives every loan for hardware.
+    /// @notice The Offering's current payee. It, or the wallet that replaced it, receives every loan for hardware.
     function payee() external view returns (address);
 
     /// @notice The most that the caller can lend now, and the constraint that limits it. The facility adds its own

@@ -24,8 +24,8 @@ enum Exclusion {
 ///
 ///         - **A proposal** has at most MAX_CALLS calls without value. Each is the Vehicle's `consent`, or
 ///           `requestTrustee`. The Vehicle's notice takes the place of a timelock; see ICovenants.
-///         - **No majority can** more than double the cost of an hour at full power and at the charter's caps, or the
-///           reserve's share of the offering; or, until the delivery is complete, set fewer GPUs than were planned.
+///         - **No majority can** more than double the charter's caps or the reserve's share, raise the offered GPU
+///           count, power or PUE, or change the hardware's life. It can set fewer GPUs only after the delivery.
 ///         - **Proposers** are the sponsor, a TRUSTEE, or an account with 1 % of the votes. Proposals are possible once
 ///           the allotment is over. Before, the first investor to get its shares would hold all votes.
 ///         - **Time**, in seconds: the snapshot is 3 days after the proposal. Voting then takes 7 days, and at least 2
@@ -53,11 +53,8 @@ interface IHolderGovernor {
     error HolderGovernor_TooManyCalls(uint256 calls, uint256 limit);
     /// @notice The governor never sends `selector` to `target`, and never sends value.
     error HolderGovernor_CallNotAllowed(address target, bytes4 selector, uint256 value);
-    /// @notice An hour could cost `costUsd6`, in 10⁻⁶ dollars.
-    error HolderGovernor_CostTooHigh(uint256 costUsd6, uint256 limitUsd6);
-    error HolderGovernor_ReserveTooHigh(uint256 shareBps, uint256 limitBps);
-    /// @notice The supplier can still be paid for `plannedGpus`.
-    error HolderGovernor_GpusNotDelivered(uint256 gpus, uint256 plannedGpus);
+    /// @notice No vote can set `term` of the specification to `value`.
+    error HolderGovernor_TermOutOfRange(string term, uint256 value, uint256 minimum, uint256 maximum);
     /// @notice `voter` is excluded, or had no delegated shares at the snapshot (None).
     error HolderGovernor_NoVotes(address voter, Exclusion exclusion);
 

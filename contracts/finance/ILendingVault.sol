@@ -76,7 +76,7 @@ enum LendingLimit {
     SpecScheduled,
     /// A facility is in default. For a refinancing, only those count that stay ahead of it.
     InDefault,
-    /// The cluster is being sold. Only its first loan that is owed money can then be refinanced.
+    /// `IAuction.isSelling`. Only the cluster's first loan that is owed money can then be refinanced.
     AuctionRunning,
     /// Before release 0.5.0: sponsor and TRUSTEE have agreed on a new payee.
     PayeeChanging,
@@ -94,9 +94,8 @@ enum LendingLimit {
 ///         Principal is not due while lending is open, so the price of a vault share never falls before the last one is
 ///         sold.
 ///
-///         **Refinancing.** If the payee is a more senior facility, deposits repay it, up to its debt. Total debt does
-///         not rise, so the limits of oracle and hardware do not apply. Lending ends with the deposit that
-///         leaves less than a dollar to repay. A loan that is in default or swept takes no smaller deposit. The debt
+///         **Refinancing.** If the payee is a more senior facility, one deposit repays it, but for half a dollar at
+///         most. Total debt does not rise, so the limits of oracle and hardware do not apply. The debt
 ///         grows by the second: `deposit(type(uint256).max, …)` lends exactly what is lendable, if that is approved.
 ///
 ///         **Debt service.** Interest is simple, on principal, by the second. The table gives the principal that may be
@@ -194,7 +193,7 @@ interface ILendingVault is IFacility, IERC4626 {
     /// @notice The minimum number of vault shares that a deposit must mint now. The first deposit mints one per 10⁻⁶
     ///         dollars and makes the terms final. It must be at least a dollar, and a tenth of principal × accepted ÷
     ///         planned GPUs, rounded down. Until a test has passed, this view counts all planned GPUs. To refinance a
-    ///         loan that is in default or swept, it is the whole debt less half a dollar.
+    ///         loan, it is the whole debt less half a dollar: a part would rank behind the rest.
     function minMint() external view returns (uint256 shares);
 
     function loan() external view returns (LoanState memory);

@@ -13,7 +13,7 @@ uint256 constant SILENCE = 90 days;
 
 /// @notice The hardware that a cluster's shares and loans pay for.
 /// @param plannedGpus GPUs that the offering is for.
-/// @param acceptedGpus Of those, GPUs that the last passed acceptance test accepted.
+/// @param acceptedGpus Of those, GPUs that the last passed acceptance test accepted, up to `Delivery.recordedGpus`.
 /// @param passedAt End of the period that the last passed acceptance test measured, a Unix second; 0 if none passed.
 /// @param pricePaidUsd6 Price of all planned GPUs, in 10⁻⁶ dollars, as fixed before the sale.
 struct Hardware {
@@ -104,7 +104,7 @@ struct Consent {
 ///         removed during it, or if it became more than MAX_EXTRA_EPOCHS longer than `testEpochs`.
 ///
 ///         **Delivery.** `goLive` postpones the Offering's `deliverBy` by DISPUTE_MARGIN_SECONDS. The Offering pays for
-///         every test that passes before then, and the payee cannot change meanwhile.
+///         every test that passes before then. Neither it nor a loan pays for later GPUs. The payee is final.
 ///         Shares stay locked until all GPUs are paid for, or `deliverBy` has passed.
 ///
 /// @dev Assumes that the registrar compared the code of Vehicle, Covenants, Auction, governor and facilities with the
@@ -183,8 +183,8 @@ interface IVehicle {
     error Vehicle_TestRunning(uint32 epoch, uint32 lastEpoch);
     /// @notice Reports are over a week behind, so the next routine change is possible at `readyAt`.
     error Vehicle_ReportsBehind(uint256 readyAt);
-    /// @notice The payee cannot change between `goLive` and the end of the delivery.
-    error Vehicle_DeliveryRunning();
+    /// @notice The payee cannot change after `goLive`: escrow and loans are for the GPUs that it has installed.
+    error Vehicle_PayeeIsFinal();
     error Vehicle_NotAnOffice(address caller);
     /// @notice The Vehicle never sends `selector` to `target`.
     error Vehicle_CallNotAllowed(address target, bytes4 selector);
@@ -227,8 +227,8 @@ interface IVehicle {
     // ------------------------------------------------------------------ routine
 
     /// @notice Schedule a routine change of the specification: new roots, a tariff and contracted rate up to the
-    ///         charter's caps, or a GPU count up to the plan. Once the cluster is live, the count cannot fall. A value
-    ///         that was raised by vote above its cap can stay, but cannot rise further. While reports are over a week
+    ///         charter's caps, or a GPU count up to the plan. Once the cluster is live, the count cannot fall. While
+    ///         a vote has a price above its cap, it can stay, but none of the three can rise. While reports are over a week
     ///         behind, one change a week is possible. Caller: the TRUSTEE.
     function scheduleSpec(uint32 fromEpoch, ClusterSpec calldata spec) external;
 

@@ -259,13 +259,14 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         emit HardwareTested(id, passed, began.epoch, reading.epoch, gpus, available);
         if (!passed) return false;
         gpus = Math.min(gpus, _hardware.plannedGpus);
-        _hardware.acceptedGpus = uint32(gpus);
         _hardware.passedAt = uint40(Epochs.endOf(reading.epoch));
         if (gpus > _delivery.deliveredGpus) _delivery.deliveredGpus = uint32(gpus);
         if (gpus > _delivery.recordedGpus && _isSold()) {
             _delivery.recordedGpus = uint32(gpus);
             OFFERING.recordAccepted(id, gpus);
         }
+        // The holders never agreed to late GPUs, so no loan pays for them either.
+        _hardware.acceptedGpus = uint32(Math.min(gpus, _delivery.recordedGpus));
         _recordDelivery();
     }
 
@@ -299,7 +300,7 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
     /// @inheritdoc IVehicle
     function act(address target, bytes calldata data) external nonReentrant returns (bytes memory answer) {
         if (bytes4(data) == IOffering.changePayee.selector) {
-            if (_test.epoch != 0 && !_delivery.isComplete) revert Vehicle_DeliveryRunning();
+            if (_test.epoch != 0) revert Vehicle_PayeeIsFinal();
             // What the payee has earned is not its successor's.
             // slither-disable-next-line unused-return
             if (OFFERING.releasableUsd6(clusterId) != 0) OFFERING.release(clusterId);

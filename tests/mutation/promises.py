@@ -31,13 +31,8 @@ MUTANTS = (
         "smaller",
     ),
     ("finance/Auction", "if (unpaidUsd6 != 0)", "if (false)", "left short"),
-    ("finance/Facility", "(refinanced.isInDefault() ||", "(false ||", "in part"),
-    (
-        "finance/Vehicle",
-        "OFFERING.releasableUsd6(clusterId) != 0",
-        "false",
-        "cannot collect",
-    ),
+    ("finance/Facility", "if (address(refinanced) != address(0))", "if (false)", "in part"),
+    ("finance/Vehicle", "if (_test.epoch != 0) revert", "if (false) revert", "was replaced"),
     ("revenue/CapitalProceeds", "if (!share.canSend(payee))", "if (false)", "lost wallet"),
 )
 """For each promise: the contract, a text and its replacement, and a part of the message."""

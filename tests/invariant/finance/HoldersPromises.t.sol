@@ -333,6 +333,11 @@ contract HoldersPromisesTest is PromisesFixture {
         senior.deposit(PRINCIPAL, LENDER);
         _recoverFrozen(cluster, SUPPLIER);
         require(offering.release(cluster) == 640_000e6 && usd.balanceOf(HEIR) == 640_000e6);
+        _report(time / 1 hours - oracle.nextEpoch(cluster), GPUS);
+        vehicle.accept();
+        require(_test(GPUS));
+        _lend(senior, LENDER, PRINCIPAL);
+        require(usd.balanceOf(HEIR) == 640_000e6 + PRINCIPAL);
     }
 
     function test_attack__thief_declares_the_lost_wallet_related__its_heir_keeps_its_vote() external {

@@ -205,6 +205,31 @@ contract LendersPromisesTest is PromisesFixture {
         _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
     }
 
+    function test_attack__small_loan_ahead_is_cured_between_auctions__nobody_refinances_behind_it() external {
+        _borrow(junior, 1_100_000e6, LENDER);
+        _borrow(senior, 20e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _open(spare, PRINCIPAL, address(junior), RIVAL);
+        _warp(auction.lot().endsAt);
+        auction.expire();
+        _repay(senior, 5e6);
+        _warp(time + 30 days - 1);
+        _expectLendable(spare, 0, LendingLimit.AuctionRunning);
+        _warp(time + 1);
+        _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
+    }
+
+    function test_attack__lender_cures_its_loan_during_the_auction__still_takes_no_part() external {
+        _borrow(senior, 1_000_000e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        _repay(senior, 200_000e6);
+        require(!senior.isInDefault());
+        _refusePart(400_000e6);
+    }
+
     function test_windUp__loan_in_default__must_still_repay_it() external {
         _borrow(senior, 1_000_000e6, LENDER);
         _warp(time + 100 days);

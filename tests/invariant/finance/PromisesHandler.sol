@@ -169,7 +169,7 @@ contract PromisesHandler is PromisesWorld {
             _keeps(1, yesAt != 0, "a sale opened without a yes");
             _noteAuction(false, _priceOf(call));
         } else if (call == Call.NewSupplier) {
-            _keeps(9, yesAt != 0 && time >= yesAt + 14 days, "the supplier was replaced too soon");
+            _keeps(9, false, "a live cluster's supplier was replaced");
         } else if (call == Call.HigherCost) {
             _watchLendersYes(call);
         }
@@ -266,12 +266,12 @@ contract PromisesHandler is PromisesWorld {
         (uint256 limit,) = facility.lendable();
         uint256 amount = seed % 2 == 0 ? limit : seed % 3 == 0 ? 1e6 : _bound(seed, 0, limit);
         (uint256 paid, uint256 debt) = (usd.balanceOf(_supplier()), vehicle.financing().debtUsd6);
-        (bool wasInDefault, bool isTroubled) = (senior.isInDefault(), _hasDefault(3) || auction.isRunning());
+        bool isTroubled = _hasDefault(3) || auction.isRunning();
         _fund(account, address(facility), amount);
         if (!_try(account, address(facility), abi.encodeCall(facility.deposit, (amount, account)))) return;
         if (address(facility) == address(spare)) {
             ++refinancings;
-            _keeps(8, !wasInDefault || senior.debtUsd6() < 1e6, "a loan in default was refinanced in part");
+            _keeps(8, senior.debtUsd6() < 1e6, "a loan was refinanced in part");
             require(vehicle.financing().debtUsd6 == debt, "refinancing changed the debt");
         } else {
             require(

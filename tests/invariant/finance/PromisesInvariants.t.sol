@@ -48,7 +48,7 @@ contract PromisesInvariants {
         _check(7);
     }
 
-    function invariant_08_default_is_refinanced_in_full() external view {
+    function invariant_08_loan_is_refinanced_in_full() external view {
         _check(8);
     }
 

@@ -37,8 +37,8 @@ enum Call {
 abstract contract PromisesWorld is OwnersFixture {
     uint256 internal constant HARDWARE_USD6 = 2_560_000e6;
     uint256 internal constant LENDERS = 6;
-    /// @dev The rate that doubles the cost at the caps.
-    uint32 internal constant MAX_RATE_USD6 = 880_000;
+    /// @dev Twice the cap.
+    uint32 internal constant MAX_RATE_USD6 = 700_000;
 
     /// @param yesAt When the holders' standing yes was executed; 0 if there is none.
     /// @param wasVoted Whether a call ever had a yes.

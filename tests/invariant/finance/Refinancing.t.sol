@@ -61,12 +61,12 @@ contract RefinancingTest is OwnersFixture {
         auction.close();
     }
 
-    function test_deposit__leaves_less_than_a_dollar_of_the_old_loan__ends_lending() external {
+    function test_deposit__sound_loan__is_refinanced_but_for_half_a_dollar_or_not_at_all() external {
         _borrow(senior, 1_000_000e6, LENDER);
         _open(junior, PRINCIPAL, address(senior), FRIEND);
-        _lend(junior, FRIEND, 999_999e6);
-        _expectLendable(junior, 1e6, LendingLimit.RefinancedDebt);
-        _lend(junior, FRIEND, 1);
+        vm.expectPartialRevert(ILendingVault.Facility_DepositTooSmall.selector);
+        junior.deposit(999_999.5e6 - 1, FRIEND);
+        _lend(junior, FRIEND, 999_999.5e6);
         _expectLendable(junior, 0, LendingLimit.Closed);
     }
 

@@ -218,34 +218,23 @@ contract SequencesTest is OwnersFixture {
 
     // ------------------------------------------------------------------ refinancing
 
-    function test_deposit__refinancing_is_refinanced_in_any_parts__keeps_the_total_debt(
-        uint256 firstUsd6,
-        uint256 secondUsd6,
-        uint256 incomeUsd6
-    ) external {
+    function test_deposit__refinancing_is_refinanced__keeps_the_total_debt(uint256 incomeUsd6) external {
         _borrow(senior, 1_000_000e6, LENDER);
-        _open(junior, 1_000_000e6, address(senior), FRIEND);
+        _open(junior, PRINCIPAL, address(senior), FRIEND);
         _warp(time + 40 days);
         // Assigned to the old loan, but not yet booked there.
         _earn(_bound(incomeUsd6, 1, 100_000e6));
         waterfall.distribute(cluster);
         uint256 debtUsd6 = vehicle.financing().debtUsd6;
-        firstUsd6 = _bound(firstUsd6, 200_000e6, 900_000e6);
-        _lend(junior, FRIEND, firstUsd6);
+        _lend(junior, FRIEND, debtUsd6);
         require(vehicle.financing().debtUsd6 == debtUsd6, "the first changed it");
 
-        _warp(time + 690 days);
-        // In default, a loan takes no part, and nobody lends behind it.
-        _repay(senior, 2_000_000e6);
-        _repay(junior, firstUsd6 / 4);
-        _open(spare, 1_000_000e6, address(junior), RIVAL);
+        _warp(time + 100 days);
+        _open(spare, PRINCIPAL, address(junior), RIVAL);
         debtUsd6 = vehicle.financing().debtUsd6;
-        secondUsd6 = _bound(secondUsd6, 100_000e6, firstUsd6 * 9 / 10);
-        _lend(spare, RIVAL, secondUsd6);
+        _lend(spare, RIVAL, debtUsd6);
         require(vehicle.financing().debtUsd6 == debtUsd6, "the second changed it");
-        require(
-            usd.balanceOf(address(junior)) == firstUsd6 / 4 + secondUsd6 && usd.balanceOf(address(spare)) == 0
-        );
+        require(usd.balanceOf(address(junior)) == debtUsd6 && usd.balanceOf(address(spare)) == 0);
         require(vehicle.financing().lentUsd6 == 1_000_000e6);
     }
 

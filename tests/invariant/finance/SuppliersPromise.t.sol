@@ -64,34 +64,35 @@ contract SuppliersPromiseTest is PromisesFixture {
         _report(168, GPUS);
     }
 
-    function test_fault__everybody_changes_the_payee_as_the_test_ends__the_supplier_is_paid_first() external {
+    function test_fault__everybody_changes_the_payee_as_the_test_ends_or_later__is_refused() external {
         bytes memory change = _deliverWhileThePayeeChanges();
-        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_DeliveryRunning.selector));
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_PayeeIsFinal.selector));
         vehicle.act(address(offering), change);
         vehicle.accept();
+        vm.expectRevert(abi.encodeWithSelector(IVehicle.Vehicle_PayeeIsFinal.selector));
         vehicle.act(address(offering), change);
-        require(offering.termsOf(cluster).payee == FRIEND && offering.releasableUsd6(cluster) == 0);
-        require(usd.balanceOf(SUPPLIER) == 1_280_000e6);
+        require(offering.release(cluster) == 640_000e6 && usd.balanceOf(SUPPLIER) == 1_280_000e6);
     }
 
     function test_attack__offices_block_the_suppliers_wallet_to_redirect_its_money__its_heir_is_paid()
         external
     {
-        bytes memory change = _deliverWhileThePayeeChanges();
+        _deliverWhileThePayeeChanges();
         vehicle.accept();
         _recoverElsewhere(_admit(SUPPLIER));
         vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_InvalidPayee.selector, SUPPLIER));
-        vehicle.act(address(offering), change);
+        offering.release(cluster);
         _recover(cluster, SUPPLIER);
-        vehicle.act(address(offering), change);
+        offering.release(cluster);
         require(usd.balanceOf(HEIR) == 640_000e6);
     }
 
-    function test_floor__gpus_pass_after_the_deadline__count() external {
+    function test_attack__gpus_pass_after_the_deadline__raise_the_floor_but_secure_no_loan() external {
         _install(GPUS);
         _report(168, GPUS);
         _warp(SETTLES);
         require(vehicle.accept() && vehicle.delivery().recordedGpus == 0 && auction.floorUsd6() > 1_800_000e6);
+        require(vehicle.hardware().acceptedGpus == 0);
     }
 
     function test_floor__gpus_can_still_be_paid_for__counts_them_until_the_deadline() external {

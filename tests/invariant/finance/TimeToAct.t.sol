@@ -34,21 +34,19 @@ contract TimeToActTest is OwnersFixture {
         require(vehicle.consentOf(address(vehicle), _sale(), Office.Holders).agreed);
     }
 
-    function test_close__refinanced_during_a_sale_by_consent__pays_each_lender_once(uint256 partUsd6)
-        external
-    {
+    function test_close__refinanced_during_a_sale_by_consent__pays_each_lender_once() external {
         _borrow(senior, 1_000_000e6, LENDER);
-        _open(junior, 1_000_000e6, address(senior), FRIEND);
+        _open(junior, PRINCIPAL, address(senior), FRIEND);
         bytes memory sale = abi.encodeCall(IVehicle.windUp, (BUYER, 1_500_000e6, ProceedsKind.Sale, "terms"));
         _fund(BUYER, address(vehicle), 1_500_000e6);
         _decide(address(vehicle), sale);
         _warp(time + 20 days);
-        partUsd6 = _bound(partUsd6, 100_000e6, 1_000_000e6);
-        _lend(junior, FRIEND, partUsd6);
+        uint256 repaidUsd6 = senior.debtUsd6() - 0.5e6;
+        _lend(junior, FRIEND, repaidUsd6);
         _warp(auction.lot().endsAt);
         (uint256 oldUsd6, uint256 newUsd6) = (senior.debtUsd6(), junior.debtUsd6());
         auction.close();
-        require(usd.balanceOf(address(senior)) == partUsd6 + oldUsd6);
+        require(usd.balanceOf(address(senior)) == repaidUsd6 + oldUsd6);
         require(usd.balanceOf(address(junior)) == newUsd6);
         uint256 restUsd6 = waterfall.state(cluster).received + capital.proceeds(cluster).receivedUsd6;
         require(oldUsd6 + newUsd6 + restUsd6 == 1_500_000e6 && usd.balanceOf(address(auction)) == 0);

@@ -7,10 +7,8 @@ import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegist
 import {vm} from "../Vm.sol";
 import {PromisesFixture} from "./PromisesFixture.sol";
 
-/// @dev At the caps, an hour costs 64 × (1 kW × 1.5 × $0.12 + $0.35).
+/// @dev The caps are $0.12 a kWh and $0.35 a GPU-hour.
 contract VoteLimitsTest is PromisesFixture {
-    uint32 private constant CAPPED_USD6 = 530_000;
-
     ClusterSpec private spec;
 
     function setUp() external {
@@ -28,41 +26,76 @@ contract VoteLimitsTest is PromisesFixture {
         governor.propose(targets, values, calldatas, "Change?");
     }
 
-    function _refuse(bytes4 refusal, uint256 value, uint256 limit) private {
-        vm.expectRevert(abi.encodeWithSelector(refusal, value, limit));
+    function _refuse(string memory term, uint256 value, uint256 minimum, uint256 maximum) private {
+        bytes4 refusal = IHolderGovernor.HolderGovernor_TermOutOfRange.selector;
+        vm.expectRevert(abi.encodeWithSelector(refusal, term, value, minimum, maximum));
         _propose(true);
     }
 
-    function test_attack__majority_votes_all_money_to_its_operator__can_only_double_the_cost() external {
-        spec.contractedRateUsd6PerGpuHour = 350_000 + CAPPED_USD6;
+    function test_attack__majority_votes_all_money_to_its_operator__can_only_double_each_cap() external {
+        (spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour) = (240_000, 700_000);
         _propose(true);
-        ++spec.contractedRateUsd6PerGpuHour;
-        _refuse(
-            IHolderGovernor.HolderGovernor_CostTooHigh.selector, 128 * CAPPED_USD6 + 64, 128 * CAPPED_USD6
-        );
+        (spec.gpuMaxPowerWatts, spec.gpuIdlePowerWatts) = (1, 0);
+        _refuse("contractedRateUsd6PerGpuHour", ++spec.contractedRateUsd6PerGpuHour, 0, 700_000);
+        _refuse("tariffUsd6PerKwh", ++spec.tariffUsd6PerKwh, 0, 240_000);
         _propose(false);
     }
 
-    function test_attack__majority_adds_gpus_or_watts_at_no_price__the_caps_count() external {
-        (spec.gpuCount, spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour) = (129, 0, 0);
-        _refuse(IHolderGovernor.HolderGovernor_CostTooHigh.selector, 129 * CAPPED_USD6, 128 * CAPPED_USD6);
-        require(_test(GPUS));
-        (spec.gpuCount, spec.gpuMaxPowerWatts, spec.pueBps) = (1, 2000, 30_000);
-        _refuse(IHolderGovernor.HolderGovernor_CostTooHigh.selector, 64 * 1_070_000, 128 * CAPPED_USD6);
-        (spec.gpuMaxPowerWatts, spec.pueBps, spec.tariffUsd6PerKwh) = (1000, 10_000, 1e6);
-        _refuse(IHolderGovernor.HolderGovernor_CostTooHigh.selector, 64 * 1_350_000, 128 * CAPPED_USD6);
+    function test_attack__majority_adds_gpus_or_watts_at_no_price__is_refused() external {
+        (spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour, spec.reserveShareBps) = (0, 0, 0);
+        _propose(true);
+        _refuse("gpuCount", ++spec.gpuCount, GPUS, GPUS);
+        _refuse("pueBps", ++spec.pueBps, 0, 15_000);
+        _refuse("gpuMaxPowerWatts", ++spec.gpuMaxPowerWatts, 0, 1000);
     }
 
     function test_attack__majority_votes_all_income_into_the_trustees_reserve__can_only_double_it() external {
         uint256 limit = spec.reserveShareBps *= 2;
         _propose(true);
-        _refuse(IHolderGovernor.HolderGovernor_ReserveTooHigh.selector, ++spec.reserveShareBps, limit);
+        _refuse("reserveShareBps", ++spec.reserveShareBps, 0, limit);
     }
 
     function test_attack__majority_removes_gpus_during_their_test__must_wait_for_the_delivery() external {
-        spec.gpuCount = GPUS - 1;
-        _refuse(IHolderGovernor.HolderGovernor_GpusNotDelivered.selector, GPUS - 1, GPUS);
+        _refuse("gpuCount", --spec.gpuCount, GPUS, GPUS);
         require(_test(GPUS));
         _propose(true);
+    }
+
+    function test_attack__majority_shortens_the_life_to_lower_the_floor__is_refused() external {
+        uint256 life = spec.depreciationLifeSeconds;
+        _refuse("depreciationLifeSeconds", --spec.depreciationLifeSeconds, life, life);
+    }
+
+    /// @dev The Vehicle stands for a vote that has passed.
+    function _agreeTo(uint32 tariffUsd6, uint32 rateUsd6) private {
+        (spec.gpuCount, spec.tariffUsd6PerKwh, spec.contractedRateUsd6PerGpuHour) = (32, tariffUsd6, rateUsd6);
+        vm.prank(address(vehicle));
+        registry.scheduleSpec(cluster, uint32(time / 1 hours + 200), spec);
+        _warp(time + 200 hours);
+        covenants.checkCharter(spec);
+    }
+
+    function _refuseRoutine(string memory term, uint256 value, uint256 minimum) private {
+        bytes4 refusal = IVehicle.Vehicle_TermOutOfRange.selector;
+        vm.expectRevert(abi.encodeWithSelector(refusal, term, value, minimum, value - 1));
+        covenants.checkCharter(spec);
+    }
+
+    function test_attack__yes_to_a_dearer_tariff__the_trustee_adds_neither_rate_nor_gpus() external {
+        _agreeTo(120_001, 0);
+        _refuseRoutine("contractedRateUsd6PerGpuHour", ++spec.contractedRateUsd6PerGpuHour, 0);
+        _refuseRoutine("gpuCount", ++spec.gpuCount, 32);
+    }
+
+    function test_attack__yes_to_a_dearer_rate__the_trustee_adds_no_tariff() external {
+        _agreeTo(0, 350_001);
+        _refuseRoutine("tariffUsd6PerKwh", ++spec.tariffUsd6PerKwh, 0);
+    }
+
+    function test_checkCharter__prices_at_their_caps__the_trustee_adds_the_planned_gpus() external {
+        _agreeTo(120_000, 350_000);
+        spec.gpuCount = GPUS;
+        covenants.checkCharter(spec);
+        _refuseRoutine("gpuCount", ++spec.gpuCount, 32);
     }
 }

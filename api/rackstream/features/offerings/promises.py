@@ -98,7 +98,7 @@ PROMISES: Final = (
     Promise(
         "lenders",
         "No part refinancing",
-        "A loan in default is refinanced in full or not at all.",
+        "A loan is refinanced in full or not at all.",
         "If you refinance a part of a loan in default, its lenders can take your money and the"
         " cluster.",
         "A loan cannot be refinanced.",
@@ -107,7 +107,8 @@ PROMISES: Final = (
         "supplier",
         "Delivered GPUs are paid",
         "The escrow for GPUs that pass by the deadline, which going live moves by 14 days, is due"
-        " to the supplier at once. Replacing it takes the holders’ yes and 14 more days.",
+        " to the supplier at once. Replacing it takes the holders’ yes and 14 more days, and is"
+        " impossible once the cluster is live.",
         "Sponsor and trustee can redirect what the supplier has not been paid, even for GPUs that"
         " have passed their test. Leave at least 7 spare days for each test but the last: a dispute"
         " delays the next, and GPUs whose test ends late are not paid for.",
@@ -126,11 +127,12 @@ PROMISES: Final = (
 NOT_PROMISED: Final = {
     "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve, or"
     " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
-    " transfer agent together can move shares in 7 days. The registrar can exclude voters and"
+    " transfer agent together can move shares in 7 days. GPUs pass at 95 % uptime."
+    " The registrar can exclude voters and"
     " replace the cluster’s contracts. Undeclared friends vote. An operator that withholds"
     " income can cause a default, and its costs are paid before you, also from a sale. A lost"
     " wallet keeps its offices, gets income until it is frozen, and can delegate its votes until"
-    " it is recovered here.",
+    " it is recovered here. Repaid principal bears interest until anybody books it.",
     "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
     " ends enforcement.",

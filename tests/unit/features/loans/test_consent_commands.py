@@ -116,8 +116,6 @@ def test_request__every_change__is_shown_in_words_and_executed(
         if not option.startswith("--dismiss"):
             assert "waits for the holders" in terminal.refused(f"consent execute 1 {call}", issuer)
             holders_answer(terminal, borrowing)
-        if option == "--payee":
-            pass_days(14)
         terminal.ok(f"consent execute 1 {call}", customer)
         return said.stderr
 
@@ -126,9 +124,9 @@ def test_request__every_change__is_shown_in_words_and_executed(
     assert f"In addition to: {operator}" in said
     assert f"Appoint {customer} as transfer agent" in agree("--transfer-agent")
     assert "Postpone the delivery" in agree("--deliver-by", date(later))
-    assert f"for the hardware to {customer}" in agree("--payee")
+    assert "is live" in terminal.refused(f"consent request 1 --payee {customer}", trustee)
     assert all(authority.hasRole(role, customer)[0] for role in powers)
-    assert (offering.termsOf(1).deliverBy, offering.termsOf(1).payee) == (later, customer)
+    assert offering.termsOf(1).deliverBy == later
 
     assert f"Dismiss {customer} as operator" in agree("--dismiss-operator")
     assert f"Dismiss {customer} as transfer agent" in agree("--dismiss-transfer-agent")
@@ -145,7 +143,10 @@ def test_request__no_change_or_two__is_refused(terminal, trustee, options):
 def test_approve__agreed_before__does_not_restart_the_notice(
     terminal, borrowing, issuer, trustee, customer
 ):
-    (call,) = ids_in(terminal.ok(f"consent request 1 --payee {customer}", trustee))
+    offering = borrowing.raised.offering
+    change = offering.changePayee.encode_input(1, customer)
+    borrowing.raised.vehicle.consent(offering, change, True, sender=trustee)
+    (call,) = (waiting["id"][:10] for waiting in terminal.json("consent list 1")["waitingCalls"])
     holders_answer(terminal, borrowing)
     ends = terminal.ok(f"consent approve 1 {call}", issuer).partition("waits until ")[2]
     pass_days(3)

@@ -265,6 +265,12 @@ def test_borrow__before_acceptance__is_possible_for_the_supplier_only(
     assert "waits for the trustee" in terminal.ok(f"{line} {sale.payee}", issuer)
 
 
+def test_request__other_supplier_before_going_live__is_recorded(terminal, sale, trustee, keeper):
+    said = terminal.run(f"consent request 1 --payee {keeper}", trustee)
+    assert f"for the hardware to {keeper}" in said.stderr
+    assert len(terminal.json("consent list 1")["waitingCalls"]) == 1
+
+
 def test_view__cluster_of_an_issuer__has_no_vehicle(scenario, terminal):
     cluster_id = scenario.register_cluster()
 

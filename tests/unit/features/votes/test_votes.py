@@ -75,7 +75,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
         data = registry.scheduleSpec.encode_input(1, current_epoch() + 1_000, dearer)
         owned.consent(registry, data, trustee)
     cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
-    assert "at most $6.256" in terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
+    refusal = terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
+    assert "cost of a GPU-hour is $1.30, and must be between $0.00 and" in refusal
     sale = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee
     )

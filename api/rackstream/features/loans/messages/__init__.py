@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from decimal import Decimal
 from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
@@ -29,6 +30,10 @@ _TERMS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "periods": ("The number of periods", str),
     "testEpochs": ("The acceptance test’s length in hours", str),
     "gpuCount": ("The number of GPUs", str),
+    "gpuMaxPowerWatts": ("A GPU’s highest power in watts", str),
+    "depreciationLifeSeconds": ("The hardware’s life", duration),
+    "pueBps": ("The PUE", lambda bps: str(Decimal(bps) / 10_000)),
+    "reserveShareBps": ("The reserve’s share", _rate),
     "tariffUsd6PerKwh": ("The price of a kWh", price),
     "maxTariffUsd6PerKwh": ("The highest price of a kWh", price),
     "contractedRateUsd6PerGpuHour": ("The running cost of a GPU-hour", price),
@@ -91,6 +96,7 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NoShare": "The registrar has not registered the share of cluster {clusterId}.",
     "Vehicle_FacilityOfAnotherVehicle": "The loan {facility} belongs to the Vehicle {vehicle}.",
     "Vehicle_TermOutOfRange": _out_of_range,
+    "HolderGovernor_TermOutOfRange": _out_of_range,
     "Vehicle_NotSold": "The shares of cluster {clusterId} are not sold, or it is live already.",
     "Vehicle_TooLateToGoLive": (
         "The first measured hour would start on {startsAt}, after the delivery date,"
@@ -99,7 +105,7 @@ REVERTS: Final[Reverts] = {
     "Vehicle_NoGpuSet": (
         "The GPUs’ serial numbers are not registered for the cluster’s first hour, epoch {epoch}."
     ),
-    "Vehicle_DeliveryRunning": "The supplier of a live cluster stays until its delivery has ended.",
+    "Vehicle_PayeeIsFinal": "The supplier of a live cluster cannot be replaced.",
     "Vehicle_ReportsBehind": "Reports are a week behind: the next change is possible at {readyAt}.",
     "Vehicle_NotRoutine": (
         "This change needs the consent of the offices, and the holders’ vote if they have one. The"

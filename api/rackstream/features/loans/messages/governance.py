@@ -62,17 +62,6 @@ REVERTS: Final[Reverts] = {
         "Holders cannot send this call to {target}. They can only answer a call of the Vehicle, or"
         " ask for another trustee."
     ),
-    "HolderGovernor_CostTooHigh": (
-        "An hour of the cluster could cost {costUsd6}. A vote can allow at most {limitUsd6}, twice"
-        " its cost at the offering’s caps."
-    ),
-    "HolderGovernor_ReserveTooHigh": (
-        "The reserve would keep {shareBps} of the holders’ income. A vote can allow at most"
-        " {limitBps}, twice what was offered."
-    ),
-    "HolderGovernor_GpusNotDelivered": (
-        "A vote cannot lower the GPUs to {gpus} while the supplier can be paid for {plannedGpus}."
-    ),
     "HolderGovernor_NoVotes": _no_votes,
     "GovernorAlreadyCastVote": "{voter} has already voted on this proposal.",
     "GovernorAlreadyQueuedProposal": _NO_QUEUE,

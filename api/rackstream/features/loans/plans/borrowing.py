@@ -162,6 +162,8 @@ async def refinancing(
         f"Deposits repay the old loan, which is owed {price(debt)} at {percent(rate_bps, BPS)} a"
         " year. They never exceed its debt."
     )
+    if await keeps_promises(vehicle):
+        note += " One deposit must repay all of it, so the principal must cover the debt."
     return replace(call, notes=[note, *warnings])
 
 

@@ -12,8 +12,8 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import Contract
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import NotFound, UndecodableAnswer
-from rackstream.features.clusters.governance import governance_of
+from rackstream.errors import Conflict, NotFound, UndecodableAnswer
+from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
 from rackstream.features.loans.reader.vehicles import debts_of, facilities_of, facility_of
@@ -78,7 +78,10 @@ async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> 
 
 
 async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> VehicleCall:
-    """Somebody else is paid for the hardware."""
+    """Somebody else is paid for the hardware. Raises Conflict if the Vehicle would never do so."""
+    vehicle = await vehicle_of(platform, cluster_id)
+    if await keeps_promises(vehicle) and await vehicle.test_ends_with():
+        raise Conflict(f"cluster {cluster_id} is live, so its supplier cannot be replaced")
     return VehicleCall.to(platform.contract("Offering"), "changePayee", cluster_id, payee)
 
 

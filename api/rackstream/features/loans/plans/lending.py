@@ -149,8 +149,8 @@ async def _require_lendable(
             debt = await old.debt_usd6(block=NEXT_BLOCK)
             if 0 < debt - await facility.read("previewMint", min_shares, block=NEXT_BLOCK) < UNIT:
                 raise LendingRefused(
-                    "a loan that is in default or swept is refinanced in full or not at all. It is"
-                    f" owed {price(debt)}: name a little more, and only the debt is taken",
+                    f"a loan is refinanced in full or not at all. It is owed {price(debt)}: name a"
+                    " little more, and only the debt is taken",
                     value=usd6,
                     limit=debt,
                 )
