@@ -76,7 +76,7 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
         owned.consent(registry, data, trustee)
     cost, ruinous = (call["id"] for call in terminal.json("consent list 1")["waitingCalls"])
     refusal = terminal.refused(f"vote propose 1 --agree {ruinous}", trustee)
-    assert "cost of a GPU-hour is $1.30, and must be between $0.00 and" in refusal
+    assert "cost of a GPU-hour is $1.25, and must be between $0.00 and $0.60" in refusal
     sale = terminal.run(
         f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee
     )
