@@ -56,7 +56,8 @@ _MODELS = {
 _SETTINGS = ("package-lock.json", "requirements.lock", "foundry.toml", "ape-config.yaml")
 _IMPORT = re.compile(r'^\s*import\b[^;]*?"(\.[^"]+)"\s*;', re.MULTILINE)
 _FORGE_FAILURE = re.compile(
-    r"^\[FAIL(?:: (?P<why>.*?))?(?:; counterexample.*)?\]"
+    # forge prints an error that it cannot decode as text, which may hold line breaks.
+    r"^\[FAIL(?:: (?P<why>(?s:.*?)))?(?:; counterexample.*)?\]"
     # An invariant's name stands behind the calls that broke it.
     r"(?:\n\t\[Sequence\].*\n(?:\t\t.*\n)*)? (?P<test>\w+)\(",
     re.MULTILINE,
