@@ -239,7 +239,12 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IAuction
-    function expire() external nonReentrant {
+    function expireIfCured() external {
+        if (isRunning() && _isCured()) expire();
+    }
+
+    /// @inheritdoc IAuction
+    function expire() public nonReentrant {
         uint256 expiresAt = _endsAt();
         (address bidder, uint256 bidUsd6) = (_lot.bidder, _lot.bidUsd6);
         // An enforced sale that cannot close must end: small bids could keep it open, and block other sales.

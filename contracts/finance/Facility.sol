@@ -20,6 +20,7 @@ import {IWaterfall} from "../revenue/interfaces/IWaterfall.sol";
 import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Collateral} from "./Collateral.sol";
+import {IAuction} from "./IAuction.sol";
 import {ICovenants} from "./ICovenants.sol";
 import {IFacility, LoanTerms} from "./IFacility.sol";
 import {ILendingVault, LendingLimit, LendingSystem, LoanState} from "./ILendingVault.sol";
@@ -280,6 +281,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         // It takes all: its lending has ended, and `lendable` is at most its debt.
         // slither-disable-next-line unused-return
         IFacility(refinanced).repay(assets);
+        // Daily bids could keep an enforced auction open, at its old floor, until this loan defaults.
+        IAuction(IVehicle(vehicle).auction()).expireIfCured();
     }
 
     function _payee() private view returns (address) {

@@ -183,18 +183,10 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         bytes16 investorId = IIdentityRegistry(IDENTITIES).attestationOf(account).investorId;
         if (investorId == 0) return Exclusion.NeverAttested;
         if (!IHoldingRules(IDENTITIES).canSend(account)) return Exclusion.Blocked;
-        address sponsor = IVehicle(vehicle).sponsor();
+        if (account == IVehicle(vehicle).sponsor()) return Exclusion.Sponsor;
+        if (_holds(Powers.OPERATOR, account)) return Exclusion.Operator;
         uint32 epoch = uint32(Epochs.epochAt(block.timestamp));
-        // An investor has at most 32 wallets.
-        address[] memory wallets = IIdentityRegistry(IDENTITIES).walletsOf(investorId);
-        for (uint256 i = 0; i < wallets.length; ++i) {
-            if (wallets[i] == sponsor) return Exclusion.Sponsor;
-            if (_holds(Powers.OPERATOR, wallets[i])) return Exclusion.Operator;
-            // The thief of a lost wallet could declare it related.
-            if (!IHoldingRules(IDENTITIES).canSend(wallets[i])) continue;
-            if (RELATED.isRelatedIn(clusterId, wallets[i], epoch)) return Exclusion.Related;
-        }
-        return Exclusion.None;
+        return RELATED.isRelatedIn(clusterId, account, epoch) ? Exclusion.Related : Exclusion.None;
     }
 
     function _holds(uint32 power, address account) private view returns (bool isMember) {

@@ -100,6 +100,9 @@ interface IAuction {
     ///         default. Anyone can call. It does not distribute income first.
     function expire() external;
 
+    /// @notice `expire` if an enforced auction runs and no facility is in default. Every refinancing calls it.
+    function expireIfCured() external;
+
     /// @notice Pay out the refundable money of `bidder`, to the payee that it set in the cluster's share. For a
     ///         recovered wallet, pay the replacement's payee. Reverts while the wallet is completely frozen, or blocked
     ///         and not yet recovered. Anyone can call.

@@ -10,11 +10,11 @@ enum Exclusion {
     NeverAttested,
     /// The wallet was reported lost and replaced.
     Blocked,
-    /// A wallet of the same investor is the sponsor.
+    /// The wallet is the sponsor.
     Sponsor,
-    /// A wallet of the same investor is an OPERATOR of the cluster.
+    /// The wallet is an OPERATOR of the cluster.
     Operator,
-    /// A wallet of the same investor is a declared related party.
+    /// The wallet is a declared related party.
     Related
 }
 
@@ -39,7 +39,7 @@ enum Exclusion {
 ///
 ///         All settings are constants. A Vehicle of release 0.2.0 or 0.3.0 can make a governor its sponsor.
 ///
-/// @dev Cannot detect undeclared friends of sponsor or operator, or shares that are delegated to them.
+/// @dev Cannot detect undeclared friends or other wallets of sponsor or operator, or shares that are delegated to them.
 interface IHolderGovernor {
     /// @notice The holders ask the registrar to appoint `trustee`. It has no other effect.
     event TrusteeRequested(ClusterId indexed clusterId, address indexed trustee, bytes32 document);

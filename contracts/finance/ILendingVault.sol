@@ -76,7 +76,7 @@ enum LendingLimit {
     SpecScheduled,
     /// A facility is in default. For a refinancing, only those count that stay ahead of it.
     InDefault,
-    /// `IAuction.isSelling`. Only the cluster's first loan that is owed money can then be refinanced.
+    /// `IAuction.isSelling`. Only a cluster's only loan can then be refinanced, which ends an enforced auction.
     AuctionRunning,
     /// Before release 0.5.0: sponsor and TRUSTEE have agreed on a new payee.
     PayeeChanging,

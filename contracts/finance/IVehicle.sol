@@ -107,8 +107,8 @@ struct Consent {
 ///         every test that passes before then. Neither it nor a loan pays for later GPUs. The payee is final.
 ///         Shares stay locked until all GPUs are paid for, or `deliverBy` has passed.
 ///
-/// @dev Assumes that the registrar compared the code of Vehicle, Covenants, Auction, governor and facilities with the
-///      release before opening the cluster's funding.
+/// @dev Assumes that the registrar registered the cluster for this Vehicle, and compared the creation transactions of
+///      Vehicle, governor and facilities with the release. Equal code is not enough: their storage could be forged.
 interface IVehicle {
     event VehiclePrepared(address indexed governor, bool availableOnly);
     event VehicleConstituted(ClusterId indexed clusterId, address[] facilities, Charter charter);

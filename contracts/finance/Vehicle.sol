@@ -261,12 +261,11 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         gpus = Math.min(gpus, _hardware.plannedGpus);
         _hardware.passedAt = uint40(Epochs.endOf(reading.epoch));
         if (gpus > _delivery.deliveredGpus) _delivery.deliveredGpus = uint32(gpus);
-        if (gpus > _delivery.recordedGpus && _isSold()) {
-            _delivery.recordedGpus = uint32(gpus);
-            OFFERING.recordAccepted(id, gpus);
-        }
+        bool isDue = gpus > _delivery.recordedGpus && _isSold();
+        if (isDue) _delivery.recordedGpus = uint32(gpus);
         // The holders never agreed to late GPUs, so no loan pays for them either.
         _hardware.acceptedGpus = uint32(Math.min(gpus, _delivery.recordedGpus));
+        if (isDue) OFFERING.recordAccepted(id, gpus);
         _recordDelivery();
     }
 

@@ -158,8 +158,7 @@ contract LendersPromisesTest is PromisesFixture {
         _fund(RIVAL, address(junior), PRINCIPAL);
         vm.prank(RIVAL);
         junior.deposit(type(uint256).max, RIVAL);
-        require(senior.debtUsd6() == 0);
-        auction.expire();
+        require(senior.debtUsd6() == 0 && !auction.isRunning());
     }
 
     function test_refinance__new_loan_is_smaller_than_the_debt_in_default__lends_nothing() external {
@@ -218,6 +217,30 @@ contract LendersPromisesTest is PromisesFixture {
         _expectLendable(spare, 0, LendingLimit.AuctionRunning);
         _warp(time + 1);
         _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
+    }
+
+    function test_attack__small_loan_behind_keeps_the_low_floor__nobody_refinances_ahead_of_it() external {
+        _borrow(senior, 1_100_000e6, LENDER);
+        _borrow(spare, 20e6, FRIEND);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        _expectLendable(junior, 0, LendingLimit.AuctionRunning);
+    }
+
+    function test_attack__daily_bids_outlast_a_refinancing__it_ends_the_auction() external {
+        _borrow(senior, 1_100_000e6, LENDER);
+        _warp(time + 100 days);
+        _enforce(senior, LENDER, 0);
+        _warp(auction.lot().endsAt);
+        auction.expire();
+        _enforce(senior, LENDER, 1000e6);
+        _open(junior, PRINCIPAL, address(senior), RIVAL);
+        auction.expireIfCured();
+        require(auction.isRunning() && auction.floorUsd6() < covenants.firstFloorUsd6());
+        _lend(junior, RIVAL, senior.debtUsd6());
+        require(!auction.isSelling() && auction.refundableUsd6(LENDER) == 1000e6);
+        require(auction.floorUsd6() == covenants.firstFloorUsd6());
     }
 
     function test_attack__lender_cures_its_loan_during_the_auction__still_takes_no_part() external {

@@ -150,7 +150,7 @@ abstract contract PromisesWorld is OwnersFixture {
     }
 
     function _priceOf(Call call) internal pure returns (uint256) {
-        return call == Call.SellWell ? 2_000_000e6 : call == Call.SellCheaply ? 600_000e6 : 0;
+        return call == Call.SellWell ? 2_000_000e6 : call == Call.SellCheaply ? 400_000e6 : 0;
     }
 
     function _loanOf(Call call) private pure returns (bytes memory) {

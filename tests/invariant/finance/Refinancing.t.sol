@@ -55,10 +55,7 @@ contract RefinancingTest is OwnersFixture {
         require(vehicle.financing().sharesSoldUsd6 == 1_280_000e6);
         (address agent, bool isInDefault) = vehicle.leadAgent();
         require(agent == FRIEND && !isInDefault && junior.loan().startsAt == time);
-        require(debt - senior.claim(LENDER) <= 1);
-        _warp(auction.lot().endsAt);
-        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_NotInDefault.selector, senior));
-        auction.close();
+        require(debt - senior.claim(LENDER) <= 1 && !auction.isRunning());
     }
 
     function test_deposit__sound_loan__is_refinanced_but_for_half_a_dollar_or_not_at_all() external {
@@ -81,10 +78,10 @@ contract RefinancingTest is OwnersFixture {
         uint256 debt = senior.debtUsd6();
         _warp(time + 1 minutes);
         _lend(junior, FRIEND, debt);
-        require(senior.isInDefault() && senior.debtUsd6() < 1e6);
-        _warp(auction.lot().endsAt);
+        require(senior.isInDefault() && senior.debtUsd6() < 1e6 && !auction.isRunning());
         vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_NotInDefault.selector, senior));
-        auction.close();
+        vm.prank(LENDER);
+        auction.enforce(address(senior), 0);
     }
 
     function test_enforce__less_than_ten_dollars_in_default__is_refused() external {

@@ -127,7 +127,6 @@ contract TimeToActTest is OwnersFixture {
         }
         _warp(auction.lot().endsAt);
         _lend(junior, FRIEND, senior.debtUsd6());
-        auction.expire();
         require(senior.debtUsd6() == 0 && auction.withdraw(LENDER) == 3e6);
     }
 

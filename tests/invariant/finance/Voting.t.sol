@@ -164,18 +164,25 @@ contract VotingTest is OwnersFixture {
         require(_cast(ALICE, id, FOR) == 6400 * SHARE && _cast(BOB, id, FOR) == 6400 * SHARE);
     }
 
-    function test_castVote__another_wallet_of_the_investor_has_an_interest__is_refused() external {
+    function test_attack__provider_adds_an_excluded_wallet_to_an_investor__it_still_votes() external {
         _attest(SPONSOR, uint128(uint160(ALICE)), 276, START + 3650 days);
-        _attest(HEIR, uint128(uint160(BOB)), 276, START + 3650 days);
-        uint256 id = _begin();
-        _expectNoVotes(ALICE, id, Exclusion.Sponsor);
+        _attest(OPERATOR, uint128(uint160(ALICE)), 276, START + 3650 days);
+        _attest(HEIR, uint128(uint160(ALICE)), 276, START + 3650 days);
         related.declare(cluster, HEIR, uint32(time / 1 hours), 0);
+        uint256 id = _begin();
+        _expectNoVotes(SPONSOR, id, Exclusion.Sponsor);
+        _expectNoVotes(OPERATOR, id, Exclusion.Operator);
+        _expectNoVotes(HEIR, id, Exclusion.Related);
+        require(_cast(ALICE, id, FOR) == 6400 * SHARE);
+    }
+
+    function test_castVote__related_party__is_refused_until_that_ends() external {
+        uint256 id = _begin();
+        related.declare(cluster, BOB, uint32(time / 1 hours), 0);
         _expectNoVotes(BOB, id, Exclusion.Related);
-        related.end(cluster, HEIR, 0);
+        related.end(cluster, BOB, 0);
         _warp(time + 1 hours);
-        require(governor.exclusionOf(BOB) == Exclusion.None);
-        _attest(OPERATOR, uint128(uint160(BOB)), 276, START + 3650 days);
-        _expectNoVotes(BOB, id, Exclusion.Operator);
+        require(_cast(BOB, id, FOR) == 6400 * SHARE);
     }
 
     function test_castVote__delegate_never_attested_or_wallet_blocked__is_refused() external {
