@@ -145,7 +145,7 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     function bid(uint256 bidUsd6) external nonReentrant {
         uint256 endsAt = _endsAt();
         if (block.timestamp >= endsAt) revert Auction_TooLate(endsAt);
-        if (!_share().canReceive(msg.sender)) revert Auction_NotAttested(msg.sender);
+        if (!_share().canSend(msg.sender)) revert Auction_NotAttested(msg.sender);
         uint256 minimum = minBidUsd6();
         if (bidUsd6 < minimum) revert Auction_BidTooLow(bidUsd6, minimum);
         refundableUsd6[_lot.bidder] += _lot.bidUsd6;

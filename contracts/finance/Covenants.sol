@@ -237,11 +237,11 @@ contract Covenants is ICovenants {
         for (uint256 i = 0; i < facilities.length; ++i) {
             address other = facilities[i];
             if (other == msg.sender) isAhead = false;
-            if (other == refinanced) continue;
-            bool counts = isAhead || refinanced == address(0);
-            if (counts && IFacility(other).isInDefault()) return (0, LendingLimit.InDefault);
-            if (isAhead && IFacility(other).isSwept()) return (0, LendingLimit.SweptAhead);
-            // A loan that stays can keep the lower floor alive, and the sale then closes below the new one.
+            if (other == refinanced || (refinanced != address(0) && !isAhead && !isAuction)) continue;
+            if (IFacility(other).isInDefault()) return (0, LendingLimit.InDefault);
+            if (!isAhead) continue;
+            if (IFacility(other).isSwept()) return (0, LendingLimit.SweptAhead);
+            // A loan that stays ahead can default again in a second, and the sale then closes below the new one.
             if (isAuction && IFacility(other).debtUsd6() != 0) return (0, LendingLimit.AuctionRunning);
         }
         // Refinancing is repayment. The old lender cannot stop it by a dispute or an auction.

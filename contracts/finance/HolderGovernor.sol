@@ -14,11 +14,11 @@ import {Bytes} from "@openzeppelin/contracts/utils/Bytes.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {IAuthority} from "../access/interfaces/IAuthority.sol";
 import {Powers} from "../access/Powers.sol";
-import {IHoldingRules} from "../compliance/interfaces/IHoldingRules.sol";
 import {IIdentityRegistry} from "../compliance/interfaces/IIdentityRegistry.sol";
 import {Epochs} from "../libraries/Epochs.sol";
 import {ClusterSpec, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
 import {IRelatedParties} from "../registry/interfaces/IRelatedParties.sol";
+import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Exclusion, IHolderGovernor} from "./IHolderGovernor.sol";
 import {IOffering, OfferingState} from "./IOffering.sol";
@@ -182,7 +182,7 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
     function exclusionOf(address account) public view returns (Exclusion) {
         bytes16 investorId = IIdentityRegistry(IDENTITIES).attestationOf(account).investorId;
         if (investorId == 0) return Exclusion.NeverAttested;
-        if (!IHoldingRules(IDENTITIES).canSend(account)) return Exclusion.Blocked;
+        if (IClusterShare(address(token())).successorOf(account) != address(0)) return Exclusion.Blocked;
         if (account == IVehicle(vehicle).sponsor()) return Exclusion.Sponsor;
         if (_holds(Powers.OPERATOR, account)) return Exclusion.Operator;
         uint32 epoch = uint32(Epochs.epochAt(block.timestamp));

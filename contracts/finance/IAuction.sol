@@ -24,7 +24,7 @@ struct Lot {
 ///         Vehicle creates this contract.
 ///
 ///         1. `IVehicle.windUp` or `enforce` opens the auction with a first bid. One runs at a time.
-///         2. Attested wallets bid for BIDDING_SECONDS. Bids are paid in full. Outbid money can be withdrawn.
+///         2. Anybody bids for BIDDING_SECONDS. Bids are paid in full. Outbid money can be withdrawn.
 ///         3. If the leading bid reaches the floor, anyone calls `close` within CLOSING_SECONDS. The price goes to the
 ///            facilities by seniority, then to the operator's unpaid cost, then to the holders.
 ///         4. Otherwise anyone calls `expire`, and the leading bid can be withdrawn.
@@ -87,7 +87,7 @@ interface IAuction {
 
     /// @notice Bid at least `minBidUsd6`, before `endsAt`. Bidding then stays open for at least EXTENSION_SECONDS. The
     ///         caller's refundable money is used first. The rest is taken from the caller, who has approved it. Caller:
-    ///         an attested wallet.
+    ///         any wallet that no recovery has blocked (Auction_NotAttested). Before release 0.5.0, an attested one.
     function bid(uint256 bidUsd6) external;
 
     /// @notice Sell to the leading bidder: retire the cluster and divide the price. Anyone can call, from `endsAt` for

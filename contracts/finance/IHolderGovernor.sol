@@ -8,7 +8,7 @@ enum Exclusion {
     None,
     /// The wallet was never attested, so its investor is unknown.
     NeverAttested,
-    /// The wallet was reported lost and replaced.
+    /// The wallet was reported lost and replaced in this cluster.
     Blocked,
     /// The wallet is the sponsor.
     Sponsor,

@@ -74,9 +74,9 @@ enum LendingLimit {
     HardwarePrice,
     /// A specification is scheduled that the TRUSTEE could not set alone.
     SpecScheduled,
-    /// A facility is in default. For a refinancing, only those count that stay ahead of it.
+    /// A facility is in default. For a refinancing, those behind it count only while `IAuction.isSelling`.
     InDefault,
-    /// `IAuction.isSelling`. Only a cluster's only loan can then be refinanced, which ends an enforced auction.
+    /// `IAuction.isSelling`. Only the first loan that is owed money can then be refinanced, which ends a forced sale.
     AuctionRunning,
     /// Before release 0.5.0: sponsor and TRUSTEE have agreed on a new payee.
     PayeeChanging,

@@ -12,6 +12,7 @@ interface Vm {
     function expectEmit(address emitter) external;
     function expectEmit(address emitter, uint64 count) external;
     function mockCall(address callee, bytes calldata data, bytes calldata returnData) external;
+    function mockCallRevert(address callee, bytes calldata data, bytes calldata revertData) external;
     function getCode(string calldata artifact) external view returns (bytes memory);
     function deployCode(string calldata artifact, bytes calldata arguments) external returns (address);
     function addr(uint256 key) external pure returns (address);

@@ -219,13 +219,16 @@ contract LendersPromisesTest is PromisesFixture {
         _expectLendable(spare, junior.debtUsd6(), LendingLimit.RefinancedDebt);
     }
 
-    function test_attack__small_loan_behind_keeps_the_low_floor__nobody_refinances_ahead_of_it() external {
+    function test_attack__small_loan_behind_keeps_the_low_floor__is_cured_before_a_refinancing() external {
         _borrow(senior, 1_100_000e6, LENDER);
         _borrow(spare, 20e6, FRIEND);
         _warp(time + 100 days);
         _enforce(senior, LENDER, 0);
         _open(junior, PRINCIPAL, address(senior), RIVAL);
-        _expectLendable(junior, 0, LendingLimit.AuctionRunning);
+        _expectLendable(junior, 0, LendingLimit.InDefault);
+        _repay(spare, 5e6);
+        _lend(junior, RIVAL, senior.debtUsd6());
+        require(spare.debtUsd6() > 10e6 && !auction.isSelling());
     }
 
     function test_attack__daily_bids_outlast_a_refinancing__it_ends_the_auction() external {

@@ -283,10 +283,20 @@ contract SaleTest is OwnersFixture {
         vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_BidTooLow.selector, 102e6 + 1, 102e6 + 2));
         vm.prank(BUYER);
         auction.bid(102e6 + 1);
-        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_NotAttested.selector, this));
-        auction.bid(200e6);
         _bid(BUYER, 102e6 + 2);
         require(auction.refundableUsd6(RIVAL) == 100e6 + 1);
+    }
+
+    function test_bid__no_admission__is_taken_unless_the_wallet_is_lost() external {
+        _windUp(0);
+        require(!identities.canReceive(STRANGER));
+        _bid(STRANGER, 100e6);
+        _bid(RIVAL, 200e6);
+        vm.prank(address(enforcement));
+        identities.blockWallet(STRANGER);
+        vm.expectRevert(abi.encodeWithSelector(IAuction.Auction_NotAttested.selector, STRANGER));
+        vm.prank(STRANGER);
+        auction.bid(300e6);
     }
 
     function test_bid__in_the_last_second__leaves_a_day() external {

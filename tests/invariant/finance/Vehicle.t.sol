@@ -92,6 +92,15 @@ contract VehicleTest is FinanceFixture {
         vehicle.scheduleSpec(uint32(time / 1 hours + 200), spec);
     }
 
+    function test_scheduleSpec__twice_before_going_live__waits_for_no_report() external {
+        for (uint256 i = 0; i < 2; ++i) {
+            vm.prank(TRUSTEE);
+            vehicle.scheduleSpec(uint32(time / 1 hours + 200), _spec());
+            _warp(time + 200 hours);
+        }
+        require(registry.specEpochAt(cluster, time / 1 hours) == time / 1 hours);
+    }
+
     function test_scheduleSpec__exactly_the_caps_and_one_gpu__is_routine() external {
         ClusterSpec memory spec = _spec();
         (spec.gpuCount, spec.documentsRoot) = (0, "title");

@@ -3,6 +3,7 @@ pragma solidity 0.8.37;
 
 import {IGovernor} from "@openzeppelin/contracts/governance/IGovernor.sol";
 import {Powers} from "../../../contracts/access/Powers.sol";
+import {HolderGovernor} from "../../../contracts/finance/HolderGovernor.sol";
 import {Exclusion, IHolderGovernor} from "../../../contracts/finance/IHolderGovernor.sol";
 import {IOffering} from "../../../contracts/finance/IOffering.sol";
 import {IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
@@ -185,13 +186,14 @@ contract VotingTest is OwnersFixture {
         require(_cast(BOB, id, FOR) == 6400 * SHARE);
     }
 
-    function test_castVote__delegate_never_attested_or_wallet_blocked__is_refused() external {
+    function test_castVote__delegate_never_attested_or_wallet_recovered_here__is_refused() external {
         vm.prank(ALICE);
         share.delegate(STRANGER);
+        _recoverElsewhere(BOB);
+        require(governor.exclusionOf(BOB) == Exclusion.None, "another cluster's offices took the vote");
+        _recover(cluster, BOB);
         uint256 id = _begin();
         _expectNoVotes(STRANGER, id, Exclusion.NeverAttested);
-        vm.prank(address(enforcement));
-        identities.blockWallet(BOB);
         _expectNoVotes(BOB, id, Exclusion.Blocked);
     }
 
@@ -284,6 +286,15 @@ contract VotingTest is OwnersFixture {
             returndatacopy(add(answer, 0x20), 0, mload(answer))
         }
         require(keccak256(answer) == keccak256(refusal), "another error");
+    }
+
+    function test_propose__vehicle_that_tells_no_caps__sets_no_limit() external {
+        vm.mockCallRevert(address(vehicle), abi.encodeCall(IVehicle.routineLimits, ()), "");
+        governor = HolderGovernor(payable(_new("HolderGovernor", abi.encode(vehicle, cluster))));
+        bytes memory data = abi.encodeCall(registry.scheduleSpec, (cluster, 0, _spec()));
+        _targets[0] = address(vehicle);
+        _calldatas[0] = abi.encodeCall(IVehicle.consent, (address(registry), data, true));
+        _expectAt(time + 1, _propose(TRUSTEE, ""), IGovernor.ProposalState.Pending);
     }
 
     /// @dev This is how the holders of a Vehicle of release 0.2.0 or 0.3.0 get a say.

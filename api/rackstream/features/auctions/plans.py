@@ -57,7 +57,7 @@ async def enforce(
         await _approval(platform, sale, lender, bid_usd6),
         auction.step("enforce", facility.address, bid_usd6, text=text),
         terms=[
-            "Admitted investors can bid for 30 days. "
+            "Others can bid for 30 days. "
             + (
                 f"Nothing is sold unless a bid reaches the floor, {dollars(sale.floor_usd6)}."
                 if bid_usd6 < sale.floor_usd6

@@ -128,10 +128,10 @@ NOT_PROMISED: Final = {
     "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve, or"
     " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
     " transfer agent together can move shares in 7 days. GPUs pass at 95 % uptime."
-    " The registrar can exclude voters and"
+    " The registrar can admit false contracts, exclude voters and"
     " replace the cluster’s contracts. Undeclared friends vote. An operator that withholds"
     " income can cause a default, and its costs are paid before you, also from a sale. A lost"
-    " wallet keeps its offices, gets income until it is frozen, and can delegate its votes until"
+    " wallet keeps its offices, gets income until it is frozen, and votes until"
     " it is recovered here. Repaid principal bears interest until anybody books it.",
     "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
     " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"

@@ -18,6 +18,8 @@ def test_resolved_epoch__not_live__zero(oracle, scenario):
 
 def test_resolved_epoch__just_live__epoch_before_the_first(oracle, cluster_id, first_epoch):
     assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
+    travel_to(end_of(first_epoch - 2) + GRACE_SECONDS)
+    assert oracle.resolvedEpoch(cluster_id) == first_epoch - 1
 
 
 def test_resolved_epoch__no_report__each_epoch_at_the_second_its_grace_ends(

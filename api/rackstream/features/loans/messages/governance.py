@@ -46,7 +46,8 @@ REVERTS: Final[Reverts] = {
         "The price leaves {debtUsd6} of the loan {facility} unpaid. A cluster is sold for less"
         " than it owes only if lenders enforce a default."
     ),
-    "Auction_NotAttested": "{bidder} is not admitted as an investor, so it cannot bid.",
+    "Auction_NotAttested": "{bidder} cannot bid: it was reported lost, or the cluster is older and"
+    " takes bids only from admitted investors.",
     "Auction_BidTooLow": "The bid is {bidUsd6}; the minimum is {minimumUsd6}.",
     "Auction_TooEarly": "This is possible from {fromAt}.",
     "Auction_TooLate": "This was possible until {untilAt}.",
