@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
+from ape import chain
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from eth_utils.crypto import keccak
@@ -107,7 +108,9 @@ _FIELDS: Final[Mapping[str, str]] = {
 
 def instance(name: str, address: str, release: Release | None = None) -> ContractInstance:
     """The contract `name` at an address, with the ABI of `release` (default: the current one)."""
-    return container(name, release or current()).at(address)
+    contract_type = container(name, release or current()).contract_type
+    # Otherwise ape merges it with the type that an earlier test had at this address.
+    return chain.contracts.instance_at(address, contract_type, detect_proxy=False, replace=True)
 
 
 def deploy_share(
