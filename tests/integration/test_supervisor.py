@@ -53,9 +53,9 @@ def until(is_so: Callable[[], bool], seconds: float = 60) -> None:
         time.sleep(0.02)
 
 
-def test_free_ports__several__differ_and_are_free():
-    ports = free_ports(5)
-    assert len(set(ports)) == 5
+def test_free_ports__several_calls__differ_and_are_free():
+    ports = free_ports(500) + free_ports(500)
+    assert len(set(ports)) == 1_000
     assert not any(is_listening(port) for port in ports)
 
 

@@ -38,6 +38,7 @@ MAX_DEATHS = 6
 DEATHS_WITHIN_SECONDS = 60.0
 # Below the ports that Linux, macOS and Windows give to outgoing connections.
 _QUIET_PORTS = range(10_000, 20_000)
+_given_ports: set[int] = set()
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
@@ -75,9 +76,15 @@ class Service(Protocol):
 
 
 def free_ports(count: int) -> list[int]:
-    """Different ports that are free now, and that no outgoing connection can take later."""
-    candidates = random.SystemRandom().sample(_QUIET_PORTS, count + 100)
-    return list(islice(filter(is_free, candidates), count))
+    """Ports that are free now, and that no outgoing connection can take later.
+
+    No port is returned twice: its server may not have started yet.
+    """
+    unused = [port for port in _QUIET_PORTS if port not in _given_ports]
+    candidates = random.SystemRandom().sample(unused, count + 100)
+    ports = list(islice(filter(is_free, candidates), count))
+    _given_ports.update(ports)
+    return ports
 
 
 def is_free(port: int, host: str = "127.0.0.1") -> bool:
