@@ -134,7 +134,7 @@ contract PromisesHandler is PromisesWorld {
         for (uint256 i = 0; i < 2; ++i) {
             address voter = i == 0 ? ALICE : BOB;
             uint8 support = (seed >> 8 + 8 * i) % 6 == 0 ? 0 : 1;
-            bool isExcluded = voter == vehicle.sponsor() || _notes().isLost[voter]
+            bool isExcluded = voter == vehicle.sponsor() || share.successorOf(voter) != address(0)
                 || related.relationOf(cluster, voter).isDeclared;
             if (!isExcluded) votes[support] += share.balanceOf(voter);
             _try(voter, address(governor), abi.encodeCall(governor.castVote, (id, support)));
