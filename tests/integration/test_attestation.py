@@ -285,7 +285,8 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(w
 
     await world.until(is_proven, "the agent's second proof")
     new = world.reporters[proposer(SECOND_EPOCH)]
-    new.kill()
+    # A kill could cut off its answer to the agent, which would then send the proof again.
+    new.end()
     new.set(RACKSTREAM_ORACLE_DATABASE_URL=world.database_url("new"))
     new.start()
     await world.ready([new])
