@@ -51,7 +51,7 @@ async def enforce(run: Run, cluster_id: int, amount: int, rank: int | None) -> N
     _say_outcome(run, await run.send(plan))
 
 
-@auction.sends("bid", signer="an admitted investor")
+@auction.sends("bid", signer="the bidder")
 @cluster_argument
 @click.option("--amount", type=SixDecimals(), required=True, help="Your whole bid, in dollars.")
 @again_option
