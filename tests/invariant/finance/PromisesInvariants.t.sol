@@ -4,9 +4,9 @@ pragma solidity 0.8.37;
 import {PromisesHandler} from "./PromisesHandler.sol";
 
 /// @notice The ten promises of docs/promises.md hold after anything that the parties can do.
-/// @dev The handler hashes its arguments, so forge's dictionary of values would only cost time.
+/// @dev The handler hashes its arguments, so forge's dictionary of values and its shrinking would only cost time.
 /// forge-config: default.invariant.runs = 1
-/// forge-config: default.invariant.shrink-run-limit = 50
+/// forge-config: default.invariant.shrink-run-limit = 0
 /// forge-config: default.invariant.include-storage = false
 /// forge-config: default.invariant.include-push-bytes = false
 contract PromisesInvariants {

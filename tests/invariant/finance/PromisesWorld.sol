@@ -96,6 +96,13 @@ abstract contract PromisesWorld is OwnersFixture {
         uint64 principalUsd6 = (seed >> 16) % 4 == 0 ? 20e6 : 500_000e6;
         _borrow(senior, principalUsd6, LENDER);
         _notes().lentToUsd6[SUPPLIER] += principalUsd6;
+        if (life == 365 days && (seed >> 32) % 2 == 0) _serveFor(320 days);
+    }
+
+    /// @dev A search seldom keeps a loan sound until the floor is below its debt.
+    function _serveFor(uint256 duration) private {
+        _warp(time + duration);
+        _repay(senior, senior.serviceDueUsd6(time));
     }
 
     function _testAndNote(uint256 available) internal {
@@ -150,7 +157,7 @@ abstract contract PromisesWorld is OwnersFixture {
     }
 
     function _priceOf(Call call) internal pure returns (uint256) {
-        return call == Call.SellWell ? 2_000_000e6 : call == Call.SellCheaply ? 400_000e6 : 0;
+        return call == Call.SellWell ? 2_000_000e6 : call == Call.SellCheaply ? 300_000e6 : 0;
     }
 
     function _loanOf(Call call) private pure returns (bytes memory) {
