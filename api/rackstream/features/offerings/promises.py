@@ -125,7 +125,8 @@ PROMISES: Final = (
 )
 
 NOT_PROMISED: Final = {
-    "holders": "Any income, or a buyer at the floor. The trustee alone can spend the reserve, or"
+    "holders": "Any income, or a buyer at the floor. A new default within 30 days of a failed"
+    " auction brings the lower floor back. The trustee alone can spend the reserve, or"
     " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
     " transfer agent together can move shares in 7 days. GPUs pass at 95 % uptime."
     " The registrar can admit false contracts, exclude voters and"
