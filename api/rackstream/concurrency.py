@@ -28,6 +28,8 @@ async def map_concurrently(
     Items are started in order, and none after an error. If several fail, the error of the first
     item is raised. It was started before the others, so the choice does not depend on timing.
     """
+    if isinstance(items, Sized) and len(items) <= 1:
+        return [await function(item) for item in items]
     results: dict[int, _Result] = {}
     errors: dict[int, Exception] = {}
     remaining = enumerate(items)

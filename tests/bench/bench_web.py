@@ -10,8 +10,9 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -57,6 +58,8 @@ SCALE = float(os.environ.get("BENCH_SCALE", "1"))
 """Part of 1,000 clusters, 100,000 holders and 5 million events for the pages."""
 KEPT = os.environ.get("BENCH_INDEX")
 """A folder that keeps the filled index for the next run."""
+PEER = os.environ.get("BENCH_PEER")
+"""Another checkout, after `make setup`, whose pages are measured in turn with these."""
 
 REQUESTS = 200
 VISITED_CLUSTERS = range(1, 11)
@@ -82,14 +85,15 @@ def _test_chain() -> None:
 
 
 @contextmanager
-def _serving(module: str, *arguments: object) -> Iterator[str]:
+def _serving(module: str, *arguments: object, checkout: str | None = None) -> Iterator[str]:
     """Run a server of `web/` in a process of its own. Yields its URL."""
     (port,) = standing_ports(1)
-    command = [sys.executable, "-m", f"tests.bench.web.{module}", *map(str, (port, *arguments))]
+    python = Path(checkout, ".venv/bin/python").absolute() if checkout else sys.executable
+    command = [python, "-m", f"tests.bench.web.{module}", *map(str, (port, *arguments))]
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (
-        (FOLDER / f"web-{module}.log").open("w") as log,
-        subprocess.Popen(command, stdout=log) as process,
+        (FOLDER / f"{'peer' if checkout else 'web'}-{module}.log").open("w") as log,
+        subprocess.Popen(command, stdout=log, cwd=checkout) as process,
     ):
         try:
             while process.poll() is None:
@@ -101,12 +105,50 @@ def _serving(module: str, *arguments: object) -> Iterator[str]:
             process.kill()
 
 
+@contextmanager
+def _sites(*arguments: object) -> Iterator[list[str]]:
+    """The URL of the pages, and that of PEER's. Both read the same chain and index."""
+    node = networks.active_provider.http_uri
+    with ExitStack() as servers:
+        yield [
+            servers.enter_context(_serving("server", node, *arguments, checkout=checkout))
+            for checkout in ([None, PEER] if PEER else [None])
+        ]
+
+
+async def _measure(name: str, sites: list[str], paths: Callable[[int], str], words: str) -> None:
+    """Request a page after each new block, of which no server has kept figures. `paths` gets the
+    block's number."""
+    ask, port = networks.active_provider.make_request, sites[0].rpartition(":")[2]
+    (server,) = (one for one in psutil.Process().children() if one.cmdline()[3:4] == [port])
+    seconds, before = {site: [] for site in sites}, sum(server.cpu_times()[:2])
+    async with httpx.AsyncClient(timeout=120) as http:
+        for number in range(REQUESTS):
+            ask("evm_mine", [])
+            path = paths(int(ask("eth_blockNumber", []), 16))
+            for site in reversed(sites) if number % 2 else sites:
+                answer = (await http.get(site + path)).raise_for_status()
+                assert site != sites[0] or words in text_of(answer.text)
+                seconds[site].append(answer.elapsed.total_seconds())
+    own, *peers = seconds.values()
+    cpu_ms = round(1_000 * (sum(server.cpu_times()[:2]) - before) / REQUESTS, 1)
+    _note_times(name, own, cpu_ms=cpu_ms)
+    for peer in peers:
+        _note_times(f"{name}_of_the_peer", peer)
+        ratio = round(_p95(own) / _p95(peer), 2)
+        _at_most(f"{name.replace('_', ' ')}, p95 over the peer's", ratio, 1.2)
+
+
 def _at_most(what: str, found: float, limit: float, unit: str = "") -> None:
     _found.append(Aim(f"{what}: at most {limit} {unit}", found <= limit, f"{found:g} {unit}"))
 
 
+def _p95(seconds: Sequence[float]) -> float:
+    return statistics.quantiles(seconds, n=20)[-1]
+
+
 def _note_times(name: str, seconds: Sequence[float], **more: float) -> None:
-    p95 = round(1_000 * statistics.quantiles(seconds, n=20)[-1], 1)
+    p95 = round(1_000 * _p95(seconds), 1)
     _figures[name] = {
         "median_ms": round(1_000 * statistics.median(seconds), 1),
         "p95_ms": p95,
@@ -144,18 +186,18 @@ def shares(
 
 
 @pytest.fixture(scope="module")
-def site(
+def sites(
     scenario: Scenario,
     shares: list[ContractInstance],
     full_index: FullIndex,
     tmp_path_factory: pytest.TempPathFactory,
-) -> Iterator[str]:
-    """The URL of the pages."""
+) -> Iterator[list[str]]:
     folder = tmp_path_factory.mktemp("deployments")
     deployments.save(folder, deployment_of(scenario.system))
-    with _serving("server", networks.active_provider.http_uri, full_index.url, folder) as site:
-        httpx.get(site, timeout=60).raise_for_status()
-        yield site
+    with _sites(full_index.url, folder) as sites:
+        for site in sites:
+            httpx.get(site, timeout=60).raise_for_status()
+        yield sites
 
 
 @pytest.fixture
@@ -237,21 +279,18 @@ async def test_queries__any_account_or_cluster__time(full_index):
 
 
 @pytest.mark.parametrize("page", ["portfolio", "cluster"])
-async def test_page__first_request_of_a_block__server_time(site, full_index, page):
-    chance, seconds = random.Random(0), []
-    async with httpx.AsyncClient(base_url=site, timeout=60) as http:
-        for _ in range(REQUESTS):
-            cluster_id = chance.choice(VISITED_CLUSTERS)
-            owner = chance.choice(full_index.holders(cluster_id)[:VISITED_HOLDERS])
-            # The server has kept no figures of a new block.
-            networks.active_provider.make_request("evm_mine", [])
-            answer = await http.get(f"/{page}/{cluster_id if page == 'cluster' else owner}")
-            assert 'id="history"' in answer.text
-            seconds.append(answer.elapsed.total_seconds())
-    _note_times(f"{page}_page", seconds)
+async def test_page__first_request_of_a_block__server_time(sites, full_index, page):
+    chance = random.Random(0)
+
+    def path(_block: int) -> str:
+        cluster_id = chance.choice(VISITED_CLUSTERS)
+        owner = chance.choice(full_index.holders(cluster_id)[:VISITED_HOLDERS])
+        return f"/{page}/{cluster_id if page == 'cluster' else owner}"
+
+    await _measure(f"{page}_page", sites, path, "by day")
 
 
-async def test_pages__first_visit__paint_weight_shift_and_axe(site, browser):
+async def test_pages__first_visit__paint_weight_shift_and_axe(sites, browser):
     paths = {
         "clusters": "/",
         "cluster": "/cluster/1",
@@ -260,7 +299,7 @@ async def test_pages__first_visit__paint_weight_shift_and_axe(site, browser):
         "portfolio": f"/portfolio/{account(0)}",
         "payments": f"/portfolio/{account(0)}/payments",
     }
-    await _visit("history", site, browser, paths)
+    await _visit("history", sites[0], browser, paths)
 
 
 async def _visit(scene: str, site: str, browser: Browser, paths: dict[str, str]) -> None:
@@ -279,14 +318,14 @@ async def _visit(scene: str, site: str, browser: Browser, paths: dict[str, str])
     _at_most(f"{scene}: faults that axe finds", sum(map(len, faults)), 0)
 
 
-async def test_portfolio__ticking__error(site, browser, shares):
+async def test_portfolio__ticking__error(sites, browser, shares):
     owner = account(0)
 
     def claimable() -> int:
         newest = chain.blocks.head.number
         return sum(int(one.claimableUsd6(owner, block_identifier=newest)) for one in shares)
 
-    before, after = await ticking_errors(browser, f"{site}/portfolio/{owner}", claimable, 10)
+    before, after = await ticking_errors(browser, f"{sites[0]}/portfolio/{owner}", claimable, 10)
     _figures["ticking_error_units"] = {"before_refresh": before, "at_refresh": after}
     _at_most("error of the ticking amount at a refresh", after, 1, "units")
 
@@ -299,21 +338,19 @@ def place(request: pytest.FixtureRequest, scenario: Scenario) -> Marketplace:
 
 
 @pytest.fixture(scope="module")
-def market_site(
+def market_sites(
     request: pytest.FixtureRequest, place: Marketplace, full_index: FullIndex
-) -> Iterator[str]:
-    """The URL of a busy market's pages. The parameter is the cache's time in seconds."""
-    node = networks.active_provider.http_uri
-    with _serving("server", node, full_index.url, place.folder, request.param) as site:
-        started = time.perf_counter()
-        httpx.get(f"{site}/market", timeout=120).raise_for_status()
-        _figures["market_first_request_seconds"] = round(time.perf_counter() - started, 2)
-        yield site
+) -> Iterator[list[str]]:
+    """The URLs of a busy market's pages. The parameter is the cache's time in seconds."""
+    with _sites(full_index.url, place.folder, request.param) as sites:
+        answers = [httpx.get(f"{site}/market", timeout=120).raise_for_status() for site in sites]
+        _figures["market_first_request_seconds"] = round(answers[0].elapsed.total_seconds(), 2)
+        yield sites
 
 
 # The overviews are renewed in the background. Without a cache, the others read each new block.
 @pytest.mark.parametrize(
-    ("market_site", "name", "path", "words"),
+    ("market_sites", "name", "path", "words"),
     [
         (0, "offers", "/cluster/1/market", "best 50 of 500"),
         (0, "share_loans", "/cluster/1/share-loans", "best 50 of 500"),
@@ -322,28 +359,20 @@ def market_site(
         (3, "first", "/", "Return a year"),
         (3, "market", "/market", "Loans against shares"),
     ],
-    indirect=["market_site"],
+    indirect=["market_sites"],
 )
-async def test_page__busy_market__server_time(market_site, place, name, path, words):
-    (server,) = (one for one in psutil.Process().children() if str(place.folder) in one.cmdline())
-    seconds = []
-    async with httpx.AsyncClient(base_url=market_site, timeout=120) as http:
-        # The first request compiles the template.
-        await http.get(path.format(place.ada.address, 0))
-        before = sum(server.cpu_times()[:2])
-        for _ in range(REQUESTS):
-            networks.active_provider.make_request("evm_mine", [])
-            newest = int(networks.active_provider.make_request("eth_blockNumber", []), 16)
-            answer = await http.get(path.format(place.ada.address, newest))
-            assert words in text_of(answer.text)
-            seconds.append(answer.elapsed.total_seconds())
-    cpu_ms = round(1_000 * (sum(server.cpu_times()[:2]) - before) / REQUESTS, 1)
-    _note_times(f"busy_{name}_page", seconds, cpu_ms=cpu_ms)
+async def test_page__busy_market__server_time(market_sites, place, name, path, words):
+    paths = partial(path.format, place.ada.address)
+    # The first request compiles the template.
+    async with httpx.AsyncClient(timeout=120) as http:
+        for site in market_sites:
+            await http.get(site + paths(0))
+    await _measure(f"busy_{name}_page", market_sites, paths, words)
 
 
-@pytest.mark.parametrize("market_site", [3], indirect=True)
+@pytest.mark.parametrize("market_sites", [3], indirect=True)
 async def test_pages__first_visit_to_a_busy_market__paint_weight_shift_and_axe(
-    market_site, browser
+    market_sites, browser
 ):
     paths = {"first": "/", "market": "/market", "offers": "/cluster/1/market"}
-    await _visit("busy market", market_site, browser, paths)
+    await _visit("busy market", market_sites[0], browser, paths)

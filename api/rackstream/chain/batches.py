@@ -63,7 +63,7 @@ class _Call:
 
 
 class RecentBlocks:
-    """The settled headers and the followed events of the chain that ends in `head`.
+    """The known headers and the followed events of the chain that ends in `head`.
 
     `read` returns the events of a range's first blocks, and the number of these blocks.
     """
@@ -80,10 +80,10 @@ class RecentBlocks:
         self._turn = asyncio.Lock()
 
     def keep(self, block: Block) -> None:
-        """Keep a header, if it is settled."""
+        """Keep a header that is settled, or the head. Others may be those of another fork."""
         if len(self.headers) >= _MAX_HEADERS:
             self.headers.clear()
-        if block.number <= self.head.number - SETTLED.min_blocks:
+        if block == self.head or block.number <= self.head.number - SETTLED.min_blocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
@@ -131,7 +131,7 @@ class BatchingClient(ChainClient):
     """A `ChainClient` whose `call` joins the calls that other tasks make at the same time.
 
     Each caller gets its own result or ContractReverted. If the request fails, all get its error.
-    Settled headers and followed events are shared too (`RecentBlocks`). They are those of the chain
+    Headers and followed events are shared too (`RecentBlocks`). They are those of the chain
     whose head `block` has returned last.
     """
 
@@ -152,9 +152,16 @@ class BatchingClient(ChainClient):
                 recent.keep(block)
         elif recent and await self.continues(recent.head, block):
             recent.head = max(recent.head, block, key=lambda head: head.number)
+            recent.keep(block)
         else:
             self._recent = RecentBlocks(block, super()._some_logs)
         return block
+
+    async def continues(self, earlier: Block, block: Block) -> bool:
+        known = self._recent.headers if self._recent else {}
+        if all(known.get(one.number) == one for one in (earlier, block)):
+            return earlier.number <= block.number
+        return await super().continues(earlier, block)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
         if self._recent:

@@ -19,8 +19,9 @@ _Value = TypeVar("_Value")
 _STEP_BLOCKS: Final = 2_000
 """Read before the progress is kept, so that a failure does not start the search again."""
 
-_MIN_STEP_BLOCKS: Final = 32
-"""Fewer settled blocks are read with the young ones: keeping them takes three more requests."""
+_ALIGNED_BLOCKS: Final = 32
+"""After the first reading, events are kept up to a multiple of this. All followers then check the
+same header, which a server reads once."""
 
 
 class FollowedEvents:
@@ -60,7 +61,9 @@ class FollowedEvents:
                 self._next, self._last_hash = self._start, None
                 self._events, self._times = [], {}
             young_blocks = await client.blocks_in(SETTLED)
-            if block - self._next >= young_blocks + (_MIN_STEP_BLOCKS if self._last_hash else 0):
+            if self._last_hash:
+                await self._keep((block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
+            elif block - self._next >= young_blocks:
                 await self._keep(min(block, (await client.block()).number - young_blocks))
             count = bisect_right(self._events, block, key=lambda event: event.log.block_number)
             young = await self._read(self._next, block) if self._next <= block else []

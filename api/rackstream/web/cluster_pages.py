@@ -37,12 +37,14 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
-    priced, offering, notices, section, history = await asyncio.gather(
+    priced, offering, notices, section, history, _ = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
         site.get(NoticeReader).of_cluster(reading, number),
         outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
+        # The outlook needs the tranches late. Asked for now, they cost no request of their own.
+        reading.waterfall(number),
     )
     found, reporters = priced.cluster.reading, site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)

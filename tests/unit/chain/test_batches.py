@@ -127,6 +127,24 @@ async def test_block__chain_was_replaced__kept_headers_and_events_are_dropped(no
     assert await client.block(first) != old
 
 
+async def test_continues__heads_that_were_seen__needs_no_request_until_replaced(node, client):
+    snapshot = node.rpc("evm_snapshot")
+    _emit(node, 6)
+    heads = [await client.block()]
+    for _ in range(3):
+        node.rpc("evm_mine")
+        heads.append(await client.block())
+    before = client.node.requests.total()
+
+    assert await client.continues(heads[1], heads[3])
+    assert not await client.continues(heads[3], heads[1])
+    assert client.node.requests.total() == before
+
+    node.rpc("evm_revert", snapshot)
+    node.rpc("anvil_mine", 5)
+    assert not await client.continues(heads[1], await client.block())
+
+
 async def test_logs__a_lagging_node_omitted_the_newest__are_read_again():
     event = Log(EMITTER, (bytes(32),), b"", 9, b"", b"", 0, False)
     answers, wanted = [[], [event]], LogFilter([EMITTER], [bytes(32)])

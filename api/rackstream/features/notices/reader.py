@@ -76,21 +76,26 @@ class NoticeReader:
     async def of_cluster(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
         """The cluster's notices, the most urgent first."""
         block, cluster_id = reading.block, reading.known(cluster_id)
-        cluster, offering, (spec, from_epoch) = await asyncio.gather(
+        cluster, offering, (spec, from_epoch), unpaid = await asyncio.gather(
             reading.cluster(cluster_id),
             self.offerings.at(block, cluster_id),
             self._registered(block, "scheduledSpec", cluster_id),
+            self._unpaid_hours(reading, cluster_id),
         )
         notices = [*messages.of_state(cluster), *await self._reserve_draws(cluster, block)]
         if epoch_start(from_epoch) > block.time:
             notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
-        is_running = cluster.registered.status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
-        if is_running and (payers := await self.payers.find(reading, cluster_id)):
-            notices += messages.of_unpaid_hours(cluster_id, payers.income)
+        notices += unpaid
         if offering is not None:
             financing = self._of_financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()
         return by_urgency(messages.without_superseded(notices))
+
+    async def _unpaid_hours(self, reading: BlockReader, cluster_id: ClusterId) -> Iterable[Notice]:
+        status = (await reading.cluster(cluster_id)).registered.status
+        is_running = status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
+        payers = await self.payers.find(reading, cluster_id) if is_running else None
+        return messages.of_unpaid_hours(cluster_id, payers.income) if payers else ()
 
     async def _of_financing(
         self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading

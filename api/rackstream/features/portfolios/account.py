@@ -110,7 +110,7 @@ class AccountReader:
         holdings, (subscriptions, loans), borrowed, leases, entries = await asyncio.gather(
             reading.holdings(owner),
             self._financing(reading, owner),
-            self._borrowed(block, owner),
+            self._borrowed(reading, owner),
             self.leases.leases_of(block, owner),
             self.entries(block, owner),
         )
@@ -182,9 +182,17 @@ class AccountReader:
             )
         return list(filter(None, subscriptions)), loans
 
-    async def _borrowed(self, block: Block, owner: Address) -> list[LoanPosition]:
-        loans = await self.share_loans.loans_of(block, owner)
-        return await self.share_loans.positions(block, loans.borrowed)
+    async def _borrowed(self, reading: BlockReader, owner: Address) -> list[LoanPosition]:
+        block = reading.block
+        loans = (await self.share_loans.loans_of(block, owner)).borrowed
+        cluster_ids = {loan.id.cluster_id for loan in loans if loan.id.borrower == owner}
+        positions, _, _ = await asyncio.gather(
+            self.share_loans.positions(block, loans),
+            # Both are needed next. Asked for now, they join the same request.
+            reading.by_id(cluster_ids),
+            map_concurrently(partial(self.notices.offerings.at, block), cluster_ids, _PARALLEL),
+        )
+        return positions
 
     async def _proceeds(self, block: Block, cluster_id: int, wallet: Address) -> tuple[int, int]:
         """The proceeds that were paid, and those that can be claimed."""

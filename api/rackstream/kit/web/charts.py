@@ -126,14 +126,14 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
     width = _percent(76, whole_width)
     for slot, column in enumerate(columns):
         is_open = " open" if slot == len(columns) - 1 else ""
-        top = float(height)
+        left, top = _percent(100 * slot + 12, whole_width), float(height)
         for name, part in reversed(list(column.items())):
             if part > 0:
                 tall = height * part / whole
                 top -= tall
                 body += (
-                    f'<rect class="{name}{is_open}" x="{_percent(100 * slot + 12, whole_width)}"'
-                    f' width="{width}" y="{top:.2f}" height="{tall:.2f}"/>'
+                    f'<rect class="{name}{is_open}" x="{left}" width="{width}"'
+                    f' y="{top:.2f}" height="{tall:.2f}"/>'
                 )
     return _plot(height, text, lines, _in_dollars, body + _ends(ends, height))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from datetime import UTC, date, datetime
 from fractions import Fraction
+from functools import lru_cache
 from html import escape
 from typing import Final
 
@@ -53,6 +54,10 @@ def kwh(wh: int) -> str:
     return f"{wh // 1_000:,}.{wh // 100 % 10} kWh"
 
 
+def thousandths(count: int) -> str:
+    return f"{count // 1_000:,}.{count % 1_000:03d}"
+
+
 def pue(bps: int) -> str:
     return f"{bps // 10_000}.{bps % 10_000:04d}".rstrip("0").removesuffix(".")
 
@@ -61,6 +66,7 @@ def day(second: int) -> str:
     return date_of(_utc(second))
 
 
+@lru_cache(maxsize=1_024)
 def date_of(value: date) -> str:
     return f"{value.day} {value:%b %Y}"
 
@@ -123,6 +129,7 @@ FILTERS = {
     "mills": mills,
     "hours": hours,
     "kwh": kwh,
+    "thousandths": thousandths,
     "pue": pue,
     "sentence": sentence,
     "short": short,

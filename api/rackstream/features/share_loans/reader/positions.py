@@ -169,17 +169,18 @@ class ShareLoanReader:
         assert cluster.share is not None, "the cluster was Live"
         share = ClusterShare(platform.client, cluster.share)
         capital = platform.get(CapitalProceeds)
-        stored, holder, debt, sale, account = await asyncio.gather(
+        waiting_parts = asyncio.gather(
+            share.claimable_usd6(wallet, block=at),
+            capital.read("claimableCapitalUsd6", cluster_id, wallet, block=at),
+            platform.stablecoin.balance_of(wallet, block=at),
+        )
+        stored, holder, debt, sale, account, waiting = await asyncio.gather(
             contract.loan_of(loan.id, block=at),
             contract.holder_of(loan.id, block=at),
             contract.debt_usd6(loan.id, block=at),
             contract.read("saleOf", *loan.id, block=at),
             share.account_state(wallet, block=at),
-        )
-        waiting = await asyncio.gather(
-            share.claimable_usd6(wallet, block=at),
-            capital.read("claimableCapitalUsd6", cluster_id, wallet, block=at),
-            platform.stablecoin.balance_of(wallet, block=at),
+            waiting_parts,
         )
         if not debt:
             phase = LoanPhase.REPAID
