@@ -11,7 +11,7 @@ import re
 from collections import namedtuple
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 from typing import Any, Final, TypeVar
 
 from eth_abi.codec import ABICodec
@@ -92,6 +92,7 @@ decode, encode = _CODEC.decode, _CODEC.encode
 _Nesting = Callable[[Iterator[Any]], tuple[Any, ...]]
 
 _WORD = 32
+_ANSWERS_KEPT: Final = 32
 _ADDRESS: Final = re.compile("0x[0-9a-fA-F]{40}")
 _WORD_BITS: Final = {
     "address": 160, "bool": 1, "bytes32": 256,
@@ -260,9 +261,16 @@ class Function:
             if kinds is not None and len(answer) == _WORD * len(kinds):
                 words = (answer[at : at + _WORD] for at in range(0, len(answer), _WORD))
                 return self._nest(map(_decode_word, kinds, words))
-            return _all_named(self.entry["outputs"], decode(self.outputs, answer))
+            return self._decode_dynamic(answer)
         except DecodingError as error:
             raise UndecodableAnswer(self.signature, answer) from error
+
+    @cached_property
+    def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
+        """Strings and arrays are slow to decode, and most answers repeat in every block."""
+        return lru_cache(_ANSWERS_KEPT)(
+            lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
+        )
 
     @cached_property
     def _nest(self) -> _Nesting:
