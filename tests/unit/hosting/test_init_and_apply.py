@@ -102,10 +102,13 @@ def test_apply__interrupted_after_transactions__does_each_step_once(path, deploy
 
 
 def assert_revoked_key_stays_revoked(path, owner, monkeypatch):
-    written = config.read(path)
+    read, written = config.read, config.read(path)
     selling = replace(written, services={**written.services, "gateway": {}})
     with monkeypatch.context() as patch:
-        patch.setattr(config, "read", lambda _: selling)
+        # A command that is first imported here keeps the patch, so other files must pass through.
+        patch.setattr(
+            config, "read", lambda file: selling if file.resolve() == path else read(file)
+        )
         assert "is an API key" in run("apply --yes").output
         key, gateway = (ensure_key(written.keys, name) for name in ("session", "gateway"))
         assert run(f"payment revoke-key {key} --gateway {gateway} --yes").exit_code == 0
