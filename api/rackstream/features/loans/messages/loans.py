@@ -27,8 +27,8 @@ LIMITS: Final = {
     LendingLimit.HARDWARE_PRICE: "More is not needed to pay for the accepted GPUs.",
     LendingLimit.SPEC_SCHEDULED: "Nobody can lend while a change of the deal is scheduled.",
     LendingLimit.IN_DEFAULT: "Nobody can lend while a loan of the cluster is in default.",
-    LendingLimit.AUCTION_RUNNING: "In an auction, and for 30 days after one failed, only the most"
-    " senior loan can be refinanced. Nobody can lend otherwise.",
+    LendingLimit.AUCTION_RUNNING: "In an auction, and for 30 days after one failed, a loan can only"
+    " refinance another. No other debt may rank ahead of the new loan.",
     LendingLimit.PAYEE_CHANGING: "Nobody can lend while the supplier is being replaced.",
     LendingLimit.REFINANCED_DEBT: "That repays the loan that is refinanced.",
     LendingLimit.SWEPT_AHEAD: "Nobody can lend while a loan ahead of this one sweeps all cash.",
