@@ -120,7 +120,7 @@ async def _measure(name: str, sites: list[str], paths: Callable[[int], str], wor
     """Request a page after each new block, of which no server has kept figures. `paths` gets the
     block's number."""
     ask, port = networks.active_provider.make_request, sites[0].rpartition(":")[2]
-    (server,) = (one for one in psutil.Process().children() if one.cmdline()[3:4] == [port])
+    (server,) = (child for child in psutil.Process().children() if port in child.cmdline())
     seconds, before = {site: [] for site in sites}, sum(server.cpu_times()[:2])
     async with httpx.AsyncClient(timeout=120) as http:
         for number in range(REQUESTS):

@@ -159,7 +159,7 @@ class BatchingClient(ChainClient):
 
     async def continues(self, earlier: Block, block: Block) -> bool:
         known = self._recent.headers if self._recent else {}
-        if all(known.get(one.number) == one for one in (earlier, block)):
+        if all(known.get(header.number) == header for header in (earlier, block)):
             return earlier.number <= block.number
         return await super().continues(earlier, block)
 

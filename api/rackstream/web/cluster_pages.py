@@ -43,7 +43,7 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         site.get(NoticeReader).of_cluster(reading, number),
         outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
-        # The outlook needs the tranches late. Asked for now, they cost no request of their own.
+        # Prefetch the outlook's tranches, in the same batch of calls.
         reading.waterfall(number),
     )
     found, reporters = priced.cluster.reading, site.find(GpuMapReader)

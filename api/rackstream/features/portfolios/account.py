@@ -188,7 +188,7 @@ class AccountReader:
         cluster_ids = {loan.id.cluster_id for loan in loans if loan.id.borrower == owner}
         positions, _, _ = await asyncio.gather(
             self.share_loans.positions(block, loans),
-            # Both are needed next. Asked for now, they join the same request.
+            # Prefetch the clusters and their offerings, in the same batch of calls.
             reading.by_id(cluster_ids),
             map_concurrently(partial(self.notices.offerings.at, block), cluster_ids, _PARALLEL),
         )
