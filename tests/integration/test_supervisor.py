@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -177,6 +178,30 @@ def test_run_stopped_by_signals__any_of_them__cancels(number):
         run_stopped_by_signals(main())
     assert ended == ["in order"]
     assert signal.getsignal(number) is before
+
+
+def test_run_stopped_by_signals__signal_as_it_ends__interrupts():
+    async def main():
+        signal.raise_signal(signal.SIGINT)
+
+    with pytest.raises(KeyboardInterrupt), stopped_by_signals():
+        run_stopped_by_signals(main())
+
+
+def test_run_stopped_by_signals__cancellation_is_lost__cancels_again(monkeypatch):
+    monkeypatch.setattr("rackstream.concurrency._CLEANUP_SECONDS", 0.01)
+
+    async def main():
+        signal.raise_signal(signal.SIGINT)
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(5)
+        await asyncio.sleep(5)
+        finished.append(True)
+
+    finished = []
+    with pytest.raises(KeyboardInterrupt), stopped_by_signals():
+        run_stopped_by_signals(main())
+    assert not finished
 
 
 def test_run_stopped_by_signals__undisturbed__gives_the_result():

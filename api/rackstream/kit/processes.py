@@ -27,6 +27,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Final, Protocol, TypeVar
 
+from rackstream.concurrency import cancel
 from rackstream.errors import RackstreamError
 
 Result = TypeVar("Result")
@@ -379,12 +380,14 @@ def stopped_by_signals() -> Iterator[None]:
 
 
 @contextmanager
-def signals_deferred() -> Iterator[None]:
-    """Handle SIGINT, SIGTERM and SIGHUP only after the block. For the main thread."""
+def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Handle SIGINT, SIGTERM and SIGHUP only after the block; `on_signal` is called at once. For
+    the main thread."""
     received: list[int] = []
 
     def note(number: int, frame: FrameType | None) -> None:
         received.append(number)
+        on_signal()
 
     before = {number: signal.signal(number, note) for number in _STOPPING}
     try:
@@ -402,22 +405,16 @@ def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
     An interrupt inside the loop's own code could leave a half-started thread, which would keep the
     process from ending.
     """
+    loop = asyncio.new_event_loop()
+    task = loop.create_task(main)
 
-    async def cancellable() -> Result:
-        loop, task = asyncio.get_running_loop(), asyncio.current_task()
-        assert task is not None
-        for number in _STOPPING:
-            loop.add_signal_handler(number, task.cancel)
-        return await main
+    def stop() -> None:
+        if not task.done():
+            asyncio.run_coroutine_threadsafe(cancel(task), loop)
 
-    before = {number: signal.getsignal(number) for number in _STOPPING}
-    try:
-        return asyncio.run(cancellable())
-    except asyncio.CancelledError:
-        raise KeyboardInterrupt from None
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+    # The loop's own signal handlers would lose a signal that arrives as `main` ends.
+    with stopped_by_signals(), signals_deferred(stop), asyncio.Runner(loop_factory=lambda: loop):
+        return loop.run_until_complete(task)
 
 
 def service_environment(**values: str) -> dict[str, str]:
