@@ -305,8 +305,7 @@ class IndexQueries:
             position = until or await _position(index)
             calendar = _days(position, days, last)
             seconds = [min(_begin(day), position.time) for day in calendar]
-            blocks = await index.blocks_before([second + 1 for second in seconds])
-            states = await index.accounts_at(account, blocks)
+            states = await index.accounts_at(account, seconds)
         totals: dict[tuple[ClusterId, bool], list[int]] = {}
         for one in states:
             key = one.cluster_id, one.is_own

@@ -121,6 +121,8 @@ class Database:
             async_creator=partial(self._connect, autocommit=False),
             pool_size=POOL_SIZE,
             max_overflow=0,
+            # The connection that was used last has its statements prepared, and needs no ping.
+            pool_use_lifo=True,
             pool_timeout=POOL_TIMEOUT_SECONDS,
         )
         event.listen(self._engine.sync_engine, "checkout", self._require_alive)

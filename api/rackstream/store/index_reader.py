@@ -68,8 +68,16 @@ with recursive family(cluster_id, account) as (
 select * from family
 """
 
-_ACCOUNTS_AT: Final = """
-with family as (
+_BLOCKS_BEFORE: Final = """
+select place, coalesce((
+    select number from chain_blocks where mined_at < at.second
+    order by mined_at desc, number desc limit 1
+), -1) as block_number
+from unnest(cast(%(seconds)s as bigint[])) with ordinality at(second, place) order by place
+"""
+
+_ACCOUNTS_AT: Final = f"""
+with at as materialized ({_BLOCKS_BEFORE}), family as (
     select * from unnest(cast(%(clusters)s as bigint[]), cast(%(accounts)s as bytea[]))
         family(cluster_id, account)
 ), accounts as (
@@ -82,7 +90,7 @@ with family as (
 select at.place, state.*, stream.supply, stream.income_index, stream.index_remainder, stream.rate,
     stream.funding_remainder, stream.checkpoint, stream.behind, stream.rates_by_end
 from accounts
-cross join unnest(cast(%(blocks)s as bigint[])) with ordinality at(block_number, place)
+cross join at
 cross join lateral (
     select * from income_accounts a where a.cluster_id = accounts.cluster_id
         and a.owner = accounts.owner and a.payee = accounts.payee
@@ -95,7 +103,7 @@ cross join lateral (
     order by s.block_number desc limit 1
 ) stream
 order by at.place, state.cluster_id
-"""
+"""  # noqa: S608
 
 _PAYMENTS: Final = """
 select paid.*, mined_at, tx_hash from (
@@ -134,7 +142,7 @@ select owner, balance from (
 
 @dataclass(frozen=True, slots=True)
 class IndexedAccount:
-    """An account of a share and the share's stream, after a block. `place` is the block's in the
+    """An account of a share and the share's stream, at a second. `place` is the second's in the
     request, from 0 on. `is_own` is false for income that another owner has assigned.
     """
 
@@ -159,14 +167,7 @@ class IndexSnapshot:
 
     async def blocks_before(self, seconds: Sequence[int]) -> list[int]:
         """The newest stored block before each Unix second; -1 if there is none."""
-        rows = await self._rows(
-            "select coalesce((select number from chain_blocks where mined_at < at.second"
-            " order by mined_at desc, number desc limit 1), -1)"
-            " from unnest(cast(%(seconds)s as bigint[])) with ordinality at(second, place)"
-            " order by at.place",
-            seconds=list(seconds),
-        )
-        return [row[0] for row in rows]
+        return [row.block_number for row in await self._rows(_BLOCKS_BEFORE, seconds=list(seconds))]
 
     async def _family(self, account: Address) -> tuple[list[int], list[bytes]]:
         if account not in self._families:
@@ -174,14 +175,15 @@ class IndexSnapshot:
             self._families[account] = [row[0] for row in rows], [row[1] for row in rows]
         return self._families[account]
 
-    async def accounts_at(self, account: Address, blocks: Sequence[int]) -> list[IndexedAccount]:
-        """The state of an account after each of these blocks, in each share that it ever had or
-        that earned for it. Includes lost wallets whose income it has received.
+    async def accounts_at(self, account: Address, seconds: Sequence[int]) -> list[IndexedAccount]:
+        """The state of an account at the end of each Unix second, in each share that it ever had
+        or that earned for it. Includes lost wallets whose income it has received.
         """
         clusters, accounts = await self._family(account)
-        rows = await self._rows(
-            _ACCOUNTS_AT, clusters=clusters, accounts=accounts, blocks=list(blocks)
-        )
+        if not clusters:
+            return []
+        ends = [second + 1 for second in seconds]
+        rows = await self._rows(_ACCOUNTS_AT, clusters=clusters, accounts=accounts, seconds=ends)
         return [
             IndexedAccount(
                 row.place - 1, row.cluster_id, to_address(row.owner), not row.payee,

@@ -183,16 +183,22 @@ class AccountReader:
         return list(filter(None, subscriptions)), loans
 
     async def _borrowed(self, reading: BlockReader, owner: Address) -> list[LoanPosition]:
-        block = reading.block
-        loans = (await self.share_loans.loans_of(block, owner)).borrowed
-        cluster_ids = {loan.id.cluster_id for loan in loans if loan.id.borrower == owner}
-        positions, _, _ = await asyncio.gather(
-            self.share_loans.positions(block, loans),
-            # Prefetch the clusters and their offerings, in the same batch of calls.
-            reading.by_id(cluster_ids),
-            map_concurrently(partial(self.notices.offerings.at, block), cluster_ids, _PARALLEL),
+        block, cache = reading.block, self.share_loans
+        book = await cache.book(block)
+        # The wallet's own loans are known from events. Prefetch them and their clusters while the
+        # investor's other wallets are looked up, in the same batches of calls.
+        own = {
+            key.cluster_id: book.loans[key]
+            for key in book.parties.of(owner)
+            if key.borrower == owner
+        }
+        loans, *_ = await asyncio.gather(
+            cache.loans_of(block, owner),
+            cache.positions(block, own.values()),
+            reading.by_id(own),
+            map_concurrently(partial(self.notices.offerings.at, block), own, _PARALLEL),
         )
-        return positions
+        return await cache.positions(block, loans.borrowed)
 
     async def _proceeds(self, block: Block, cluster_id: int, wallet: Address) -> tuple[int, int]:
         """The proceeds that were paid, and those that can be claimed."""
