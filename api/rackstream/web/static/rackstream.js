@@ -1,6 +1,7 @@
 'use strict';
 
 /* Everything is readable without this script. It moves amounts, renews the page's figures and switches the theme. */
+const TICK_MS = 100;
 const RENEW_MS = 30_000;
 const root = document.documentElement;
 const remembered = (value) => {
@@ -80,7 +81,8 @@ document.addEventListener('DOMContentLoaded', () => {
     for (const { element, at } of amounts) {
       const [main, fine] = element.children, text = dollars(at(now));
       if (main.textContent !== text.slice(0, -4)) main.textContent = text.slice(0, -4);
-      fine.textContent = still.matches ? '' : text.slice(-4);
+      const digits = still.matches ? '' : text.slice(-4);
+      if (fine.textContent !== digits) fine.textContent = digits;
     }
   };
   const start = () => {
@@ -88,12 +90,8 @@ document.addEventListener('DOMContentLoaded', () => {
     amounts = [...document.querySelectorAll('[data-rates]')].map((element) => ({ element, at: growing(element) }));
     show();
   };
-  const tick = () => {
-    show();
-    requestAnimationFrame(tick);
-  };
   start();
-  if (amounts.length) tick();
+  if (amounts.length) setInterval(show, TICK_MS);
   else if (!document.querySelector('footer') || !document.querySelector('.claim, [data-moving], #borrowed:not([hidden])')) return;
 
   // New income and claims change the rates.
