@@ -6,7 +6,6 @@ its own, with its own environment, log, signals and exit status. Only Linux fork
 
 from __future__ import annotations
 
-import gc
 import io
 import multiprocessing
 import os
@@ -21,22 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from rackstream.kit.processes import Program
-
-_SERVICES = ("oracle", "gateway", "agent", "ngram", "web", "keeper", "client", "access")
-_PRELOADED = [
-    *(f"rackstream.{name}.__main__" for name in _SERVICES),
-    *("rackstream.kit.cli.run", "rackstream.hosting.backup", "rackstream.hosting.apply"),
-    # The services import these when they need them.
-    *("alembic.command", "httpcore", "uvloop", "web3"),
-    *(
-        "ape.cli",
-        "ape.contracts",
-        "ape.managers.project",
-        "ape_foundry.provider",
-        "ape_node.provider",
-    ),
-    __name__,
-]
+from rackstream.tls import tls_context
 
 
 class ForkedProgram(Program):
@@ -79,7 +63,7 @@ class _Child:
 
     def __init__(self, *request: Any) -> None:
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(_PRELOADED)
+        context.set_forkserver_preload(["tests.support.preloaded"])
         self._process = context.Process(target=_run, args=request, daemon=True)
         self._process.start()
         self.pid = self._process.pid
@@ -103,8 +87,6 @@ def _run(
     errors: Path,
     typed: str = "",
 ) -> None:
-    gc.freeze()
-    gc.set_threshold(20_000)
     os.setsid()
     threading.Thread(target=_end_with_tests, daemon=True).start()
     for path, stream in ((output, sys.stdout), (errors, sys.stderr)):
@@ -112,6 +94,8 @@ def _run(
             os.dup2(file.fileno(), stream.fileno())
     sys.stdin = io.StringIO(typed)
     os.chdir(directory or Path.cwd())
+    if environment.get("SSL_CERT_FILE") != os.environ.get("SSL_CERT_FILE"):
+        tls_context.cache_clear()
     os.environ.clear()
     os.environ.update(environment)
     sys.argv = list(arguments)

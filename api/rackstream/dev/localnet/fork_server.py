@@ -11,26 +11,40 @@ import json
 import os
 import signal
 import sys
+from collections.abc import Iterable
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
+from rackstream.chain.abi import contract_abi, raw_abis
+from rackstream.domain.signing.hash_arrays import MIN_VECTORISED, keccak256_array
 from rackstream.kit.processes import end_with_parent, name_process
 from rackstream.tls import tls_context
 
 _GC_THRESHOLD = 20_000
 
 
-def main() -> int:
+def preload(modules: Iterable[str]) -> None:
+    """Import the modules, and fill the caches that each service would fill for itself."""
     # The collector would only find objects that stay, and its writes would unshare their memory.
     gc.disable()
-    for module in sys.argv[1:]:
+    for module in modules:
         import_module(module)
     # The services inherit it, with the root certificates of this process's environment.
     tls_context()
+    for contract in raw_abis():
+        contract_abi(contract)
+    # This compiles the hash function.
+    keccak256_array(np.zeros(MIN_VECTORISED, "V32"))
     gc.freeze()
     gc.set_threshold(_GC_THRESHOLD)
     gc.enable()
+
+
+def main() -> int:
+    preload(sys.argv[1:])
     # Children are removed as soon as they end.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     for line in sys.stdin:

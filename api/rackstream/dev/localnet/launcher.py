@@ -29,7 +29,7 @@ from rackstream.kit.processes import (
     service_environment,
 )
 
-_PRELOADED: Final = (
+PRELOADED: Final = (
     "rackstream.oracle.__main__",
     "rackstream.gateway.__main__",
     "rackstream.agent.__main__",
@@ -38,6 +38,7 @@ _PRELOADED: Final = (
     "alembic.command",
     "anyio._backends._asyncio",
     "httpcore",
+    "pydantic.v1",
     "rackstream.domain.telemetry.shard_close",
     "uvicorn.protocols.websockets.auto",
     "uvloop",
@@ -101,7 +102,7 @@ class Launcher:
 
     def _start(self) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
-            [sys.executable, "-m", "rackstream.dev.localnet.fork_server", *_PRELOADED],
+            [sys.executable, "-m", "rackstream.dev.localnet.fork_server", *PRELOADED],
             bufsize=0,
             # Otherwise numpy starts threads, which a fork would lose.
             env=service_environment(OPENBLAS_NUM_THREADS="1"),

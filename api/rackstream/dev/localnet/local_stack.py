@@ -82,7 +82,7 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import EPOCH_SECONDS, ClusterId
 
 AGENTS = 2
-POLL_MS = 100
+POLL_MS = 250
 
 _COLLECT_SECONDS = 2
 _DISTRIBUTE_SECONDS = 3

@@ -32,7 +32,7 @@ HOST = "127.0.0.1"
 
 _READY_PATIENCE_SECONDS = 90.0
 
-_REPORTER_POLL_MS = 120
+_MIN_REPORTER_POLL_MS = 120
 """Reporters read the chain's state for every block that they see. Batches and proposals do not wait
 for this: they make a reporter read it at once."""
 
@@ -260,7 +260,7 @@ class ServiceProcesses:
             "PORT": str(endpoint.port),
             "PEERS": peers,
             "TRANSMITTER_KEY": "0x" + endpoint.transmitter.key.hex(),
-            "POLL_MS": str(_REPORTER_POLL_MS),
+            "POLL_MS": str(max(self._poll_ms, _MIN_REPORTER_POLL_MS)),
             "LOG_LEVEL": "info",
         }
         # /livez is enough: after a restart the reporter itself waits for chain and database.
