@@ -86,6 +86,8 @@ def _garbage() -> Iterator[None]:
     """Let an unclosed socket fail the file that opened it, and no later one by chance."""
     yield
     gc.collect()
+    # Later collections can skip what has outlived the file, such as imported libraries.
+    gc.freeze()
 
 
 @pytest.fixture(scope="module", autouse=True)

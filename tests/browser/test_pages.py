@@ -37,7 +37,8 @@ PATHS: Final = {
 
 async def faults(page: Page) -> list[str]:
     """The accessibility rules that the page breaks, and where."""
-    await page.evaluate(AXE.read_text())
+    if not await page.evaluate("'axe' in window"):
+        await page.evaluate(AXE.read_text())
     found = await page.evaluate(
         "axe.run({resultTypes: ['violations']}).then(run => run.violations)"
     )

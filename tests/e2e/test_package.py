@@ -15,7 +15,6 @@ from functools import cache
 from pathlib import Path
 from zipfile import ZipFile
 
-import anthropic
 import httpx
 import openai
 import pynvml
@@ -40,6 +39,17 @@ from nvml_stand_in import Gpu, NvmlStandIn
 _driver = NvmlStandIn(Gpu("GPU-1", 50), Gpu("GPU-2"))
 globals().update({name: getattr(_driver, name) for name in dir(_driver) if name.startswith("nvml")})
 nvmlDeviceGetName = lambda gpu: "NVIDIA GeForce RTX 4090"
+"""
+
+IMPORT_AND_HELP = """
+import gc, importlib, pkgutil, sys
+import rackstream.__main__
+gc.disable()
+left_out = {"deployment", "ape_bridge", "legacy", "console", "dev", "migrations"}
+names = [module.name for module in pkgutil.walk_packages(rackstream.__path__, "rackstream.")]
+imported = [importlib.import_module(name) for name in names if left_out.isdisjoint(name.split("."))]
+assert len(imported) > 100
+sys.exit([name for name in sys.argv[1:] if rackstream.__main__.main([name, "--help"])] or 0)
 """
 
 
@@ -79,13 +89,17 @@ class Installation:
         )
 
 
-def uv(*arguments, cwd):
-    """Run uv with the package indexes that pip has on this machine."""
+@cache
+def indexes():
+    """The package indexes that pip has on this machine, as uv's variables."""
     pip = [sys.executable, "-m", "pip", "config", "list"]
-    settings = uv_variables(pip_settings(subprocess.check_output(pip, text=True)))
+    return uv_variables(pip_settings(subprocess.check_output(pip, text=True)))
+
+
+def uv(*arguments, cwd):
     options = ["--quiet", "--no-config", "--index-strategy", "unsafe-best-match"]
     command = [sys.executable, "-m", "uv", *arguments, *options]
-    subprocess.run(command, env=settings | dict(os.environ), cwd=cwd, check=True)
+    subprocess.run(command, env=indexes() | dict(os.environ), cwd=cwd, check=True)
 
 
 def installed(folder, wheel, *options, extras="", python=sys.executable):
@@ -199,22 +213,8 @@ def test_install__without_extras_on_the_newest_python__serves_an_investor(
 @pytest.mark.parametrize("python", other_pythons(), ids=lambda path: Path(path).name)
 def test_install__other_supported_python__imports_every_service(wheel, place, python):
     services = installed(place(python), wheel, extras="[server,mcp,archive,dask]", python=python)
-    program = (
-        "from importlib import import_module; from pkgutil import walk_packages; import rackstream;"
-        "names = [m.name for m in walk_packages(rackstream.__path__, 'rackstream.')"
-        " if not {'deployment', 'ape_bridge', 'legacy', 'console', 'dev'} & set(m.name.split('.'))"
-        " and '.migrations.' not in m.name];"
-        "[import_module(name) for name in names]; print(len(names))"
-    )
-    imported = services.run("python", "-c", program)
-    assert imported.returncode == 0, imported.stderr
-    assert int(imported.stdout) > 100
     names = "agent audit client gateway keeper ngram oracle statement web"
-    program = (
-        "import sys; from rackstream.__main__ import main;"
-        "sys.exit([name for name in sys.argv[1:] if main([name, '--help'])] or 0)"
-    )
-    helped = services.run("python", "-c", program, *names.split())
+    helped = services.run("python", "-c", IMPORT_AND_HELP, *names.split())
     assert helped.returncode == 0, helped.stderr
     refused = services.run("rackstream", "console")
     assert (refused.returncode, len(refused.stderr.splitlines())) == (2, 1)
@@ -247,6 +247,8 @@ def test_demo__installed__ends_well_in_an_empty_folder(full):
 
 
 def test_up__installed_beside_llama_cpp__sells_to_the_official_clients(full, tmp_path):
+    import anthropic
+
     anvil, reporter, gateway, web, llama = (standing_ports(n)[0] for n in (1, 4, 2, 1, 1))
     ports = {"anvil": anvil, "reporter": reporter, "gateway": gateway, "web": web}
     arguments = [f"--{name}-port={port}" for name, port in ports.items()]

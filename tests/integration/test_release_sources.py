@@ -16,13 +16,11 @@ from rackstream.chain.record import release_sources
 ROOT = Path(__file__).parents[2]
 NEWEST = contract_releases.newest_name()
 
-# One process for all inputs. Like an explorer's compiler, it cannot read files.
+# Like an explorer's compiler, it cannot read files.
 COMPILE = """
-const fs = require('node:fs');
 const solc = require('./scripts/_toolchain/solc.js');
-const inputs = JSON.parse(fs.readFileSync(0, 'utf8'));
-const outputs = inputs.map((input) => JSON.parse(solc.compile(JSON.stringify(input))));
-process.stdout.write(JSON.stringify([solc.version(), outputs]));
+const output = JSON.parse(solc.compile(require('node:fs').readFileSync(0, 'utf8')));
+process.stdout.write(JSON.stringify([solc.version(), output]));
 """
 
 
@@ -33,19 +31,15 @@ def test_export_abis__newest_release_file__is_what_the_contracts_give():
     assert "is up to date" in ended.stdout
 
 
-def compiled(release, output, names=None):
-    """One output of these contracts (default: all), each from its input for explorers."""
-    sources, contracts = release_sources.load(release), contract_releases.load(release).contracts
-    contracts = {name: contracts[name] for name in names or contracts}
-    inputs = [sources.input_of(name) for name in contracts]
-    for name, given in zip(contracts, inputs, strict=True):
-        given["settings"]["outputSelection"] = {sources.path_of(name): {name: [output]}}
+def compiled(sources, given, names, output):
+    """One output of these contracts by name, from the standard input `given`."""
+    selection = {sources.path_of(name): {name: [output]} for name in names}
+    given = given | {"settings": given["settings"] | {"outputSelection": selection}}
     command = ["node", "--eval", COMPILE]
-    printed = subprocess.check_output(command, input=json.dumps(inputs).encode(), cwd=ROOT)
-    version, outputs = json.loads(printed)
+    printed = subprocess.check_output(command, input=json.dumps(given).encode(), cwd=ROOT)
+    version, found = json.loads(printed)
     assert version.startswith(sources.compiler_version)
-    for (name, contract), found in zip(contracts.items(), outputs, strict=True):
-        yield name, contract.creation_code, found["contracts"][sources.path_of(name)][name]
+    return {name: found["contracts"][sources.path_of(name)][name] for name in names}
 
 
 def ipfs_digest(content):
@@ -63,19 +57,20 @@ def ipfs_digest(content):
 
 def test_input_of__newest_release__gives_the_released_creation_code():
     """All contracts while the release can change. Then one is enough, with the next test."""
-    names = ["Waterfall"] if NEWEST in contract_releases.finished() else None
-    assert not [
-        name
-        for name, code, output in compiled(NEWEST, "evm.bytecode.object", names)
-        if output["evm"]["bytecode"]["object"] != code.hex()
-    ]
+    sources, contracts = release_sources.load(NEWEST), contract_releases.load(NEWEST).contracts
+    for name in ["Waterfall"] if NEWEST in contract_releases.finished() else contracts:
+        output = compiled(sources, sources.input_of(name), [name], "evm.bytecode.object")[name]
+        assert output["evm"]["bytecode"]["object"] == contracts[name].creation_code.hex(), name
 
 
 @pytest.mark.parametrize("release", contract_releases.finished())
 def test_input_of__finished_release__gives_the_metadata_in_its_creation_code(release):
     """The metadata commits to compiler, settings and every source, and needs no code generation."""
-    assert not [
-        name
-        for name, code, output in compiled(release, "metadata")
-        if ipfs_digest(output["metadata"].encode()) not in code
-    ]
+    sources, contracts = release_sources.load(release), contract_releases.load(release).contracts
+    whole = sources.standard_input
+    for name, output in compiled(sources, whole, contracts, "metadata").items():
+        assert ipfs_digest(output["metadata"].encode()) in contracts[name].creation_code, name
+        needed = {
+            path: whole["sources"][path] for path in json.loads(output["metadata"])["sources"]
+        }
+        assert sources.input_of(name) == whole | {"sources": needed}, name

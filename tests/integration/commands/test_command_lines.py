@@ -37,6 +37,7 @@ class Terminal:
 
     def __init__(self, network: str, deployments: Path) -> None:
         self._network = network
+        self._options = ["--network", network, "-v", "ERROR"]
         self._environment = {
             **os.environ,
             "RACKSTREAM_DEPLOYMENTS_DIR": str(deployments),
@@ -44,18 +45,21 @@ class Terminal:
         }
 
     def ape(self, *arguments: str, typed: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            ["ape", *arguments, "--network", self._network, "-v", "ERROR"],
+        return run_forked(
+            "tests.support.ape_command",
+            *arguments,
+            *self._options,
             cwd=ROOT,
             env=self._environment,
-            input=typed,
-            capture_output=True,
-            text=True,
-            timeout=120,
+            typed=typed,
         )
 
     def run(self, *arguments: str) -> str:
-        done = self.ape("run", *arguments)
+        """The output of the program `ape` itself, which takes seconds to start."""
+        command = ["ape", "run", *arguments, *self._options]
+        done = subprocess.run(
+            command, cwd=ROOT, env=self._environment, capture_output=True, text=True
+        )
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
@@ -102,9 +106,7 @@ def test_scripts__from_an_empty_chain__end_in_a_portfolio(node, tmp_path, monkey
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     profiles.add("own", profiles.Profile(node.url, 31337, str(tmp_path)))
     code = "print(len(clusters()), 'listed')"
-    script = subprocess.run(
-        ["rackstream", "console", "-c", code], cwd=ROOT, capture_output=True, text=True, timeout=120
-    )
+    script = run_forked("rackstream", "console", "-c", code, cwd=ROOT, env=os.environ)
     assert "1 listed" in script.stdout
     # The chain is gone and another one stands in its place: nothing is taken for what it is not.
     node.kill()

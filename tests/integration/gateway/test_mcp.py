@@ -7,13 +7,13 @@ import re
 import sys
 from typing import Any
 
-import mcp
-
 from rackstream.formatting import exact_dollars
 from tests.support.selling import MODEL, USD, until
 
 
 async def test_mcp__started_by_an_assistant__answers_within_the_limit(shop, tmp_path):
+    import mcp
+
     customer = shop.customer(40, 5 * USD)
     process = mcp.StdioServerParameters(
         command=sys.executable,

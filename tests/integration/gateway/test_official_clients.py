@@ -11,7 +11,6 @@ from typing import Any
 import httpx
 import pytest
 import tiktoken
-from langchain_openai import ChatOpenAI, OpenAIEmbeddings
 from openai import NotFoundError
 from pydantic import SecretStr
 
@@ -91,6 +90,8 @@ def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(shop, mon
     def weather(city: str) -> None:
         """The weather in a city."""
 
+    from langchain_openai import ChatOpenAI
+
     chat = ChatOpenAI(model=MODEL, stream_usage=True, **access).bind_tools([weather])
     whole = chat.invoke(QUESTION)
     first, *rest = chat.stream(QUESTION)
@@ -111,6 +112,8 @@ def test_langchain__text_tools_embeddings_errors__are_seen_and_charged(shop, mon
         "bytes", pat_str=".", mergeable_ranks={bytes([i]): i for i in range(256)}, special_tokens={}
     )
     monkeypatch.setattr(tiktoken, "get_encoding", lambda _: bytewise)
+    from langchain_openai import OpenAIEmbeddings
+
     embeddings = OpenAIEmbeddings(model=MODEL, **access)
     assert embeddings.embed_documents([QUESTION, QUESTION]) == [[0.5], [0.5]]
     assert spent(customer) == 2 * CHAT + EMBEDDINGS

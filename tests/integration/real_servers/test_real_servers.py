@@ -6,7 +6,6 @@ import hashlib
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-import anthropic
 import httpx
 import openai
 import pytest
@@ -236,6 +235,8 @@ def test_fleet_file__new_price__applies_without_a_restart(sale):
 
 @pytest.fixture
 def client(sale):
+    import anthropic
+
     with anthropic.Anthropic(
         base_url=sale.shop.gateway.url, api_key=sale.customer.api_key
     ) as found:

@@ -119,7 +119,7 @@ contract PaymentsEquivalenceTest is PaymentsFixture {
         require(_collect(_gateway(0), drafts) == locked, "what was locked was not there");
     }
 
-    function _whole(uint256 payer, bool hot, uint256 cumulative) private pure returns (Draft memory draft) {
+    function _whole(uint256 payer, bool hot, uint256 cumulative) private view returns (Draft memory draft) {
         (draft.payer, draft.signer, draft.cumulative) = (_payer(payer), _secret(payer, hot), cumulative);
     }
 

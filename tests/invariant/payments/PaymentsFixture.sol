@@ -68,8 +68,14 @@ abstract contract PaymentsFixture {
     ClusterId[] internal clusters;
     ModelId[] internal models;
     Work[] internal works;
+    /// @dev Deriving an address each time would take longer than the calls that are tested.
+    mapping(uint256 secret => address) private _accounts;
 
     function _open() internal {
+        for (uint256 i; i < 2 * PAYERS; ++i) {
+            uint256 secret = _secret(i, i >= PAYERS);
+            _accounts[secret] = vm.addr(secret);
+        }
         vm.warp(1_800_000_000);
         usd = new TestUsd();
         sink = new SinkStub(usd);
@@ -110,12 +116,12 @@ abstract contract PaymentsFixture {
         return 1 + payer % PAYERS + (hot ? 100 : 0);
     }
 
-    function _payer(uint256 payer) internal pure returns (address) {
-        return vm.addr(_secret(payer, false));
+    function _payer(uint256 payer) internal view returns (address) {
+        return _key(payer, false);
     }
 
-    function _key(uint256 payer, bool hot) internal pure returns (address) {
-        return vm.addr(_secret(payer, hot));
+    function _key(uint256 payer, bool hot) internal view returns (address) {
+        return _accounts[_secret(payer, hot)];
     }
 
     function _gateway(uint256 gateway) internal pure returns (address) {
