@@ -57,7 +57,7 @@ async def claim(
     shares = shares or await claims.all_shares(platform)
     if assigned_to is not None:
         plan = await claims.plan_assigned_claims(platform, run.address, owner, assigned_to, shares)
-        if not _say_claims(run, await run.send(plan), shares, "AssignedIncomeClaimed"):
+        if not _say_claims(run, await run.send(plan), shares, owner, "AssignedIncomeClaimed"):
             run.say(f"{assigned_to} has no income to claim that {owner} assigned", claims=[])
         return
     found = await claims.find_claims(platform, owner, shares)
@@ -67,9 +67,9 @@ async def claim(
         run.warn(term)
     terms = [claims.cannot_pay(found.refusals)] if found.refusals else []
     sent = await run.send(Plan([*found.steps, *dues.steps], terms))
-    has_paid = _say_claims(run, sent, shares, "IncomeClaimed")
+    has_paid = _say_claims(run, sent, shares, owner, "IncomeClaimed")
     others = []
-    for kind, usd6 in paid_dues(sent.logs):
+    for kind, usd6 in paid_dues(sent.logs, owner):
         others.append({"kind": kind, "amountUsd6": usd6})
         run.say(f"{price(usd6)} paid out: {kind}", otherPayments=others)
     if refusals := {**found.refusals, **claims.skipped_claims(platform, sent.logs)}:
@@ -78,13 +78,17 @@ async def claim(
         run.say(f"{owner} has no income to claim", claims=[])
 
 
-def _say_claims(run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], name: str) -> bool:
-    """Print the payments in the events with this name; False if there are none."""
+def _say_claims(
+    run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
+) -> bool:
+    """Print the owner's payments in the events with this name; False if there are none."""
     from rackstream.formatting import price
 
     claims = []
     for cluster_id, share in shares.items():
         for event in sent.events(share, name):
+            if event.fields["owner"] != owner:
+                continue
             usd6, payee = event.fields["amountUsd6"], event.fields["payee"]
             claims.append({"clusterId": cluster_id, "payee": payee, "amountUsd6": usd6})
             run.say(f"cluster {cluster_id}: {price(usd6)} paid to {payee}", claims=claims)

@@ -262,7 +262,7 @@ async def _describe(
     match call.contract.abi.name:
         case "ClusterShare" if events[0].name == "DelegateChanged":
             return vote_messages.describe_outcome(events[0])
-        case "CapitalProceeds" | "Leases" if paid := next(paid_dues(logs), None):
+        case "CapitalProceeds" | "Leases" if paid := next(paid_dues(logs, call.account), None):
             return f"{price(paid[1])} was paid out: {paid[0]}."
         case "HolderGovernor":
             return vote_messages.describe_outcome(events[0])

@@ -116,7 +116,7 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
         )
         has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
         # A renewed page can have lost its only subscription.
-        if not (has_any or since_block(request)):
+        if not (has_any or notices or since_block(request)):
             raise NoHoldings(f"{owner} has no shares", value=owner)
     dues = GrowingAmount(
         account.due_usd6 if account else 0, (Rate(reading.block.time, Fraction()),)

@@ -16,8 +16,8 @@ ALARMS: Final = ("P7D", "P2D", "PT3H")
 """The times before a deadline at which a calendar reminds. Two days suit a delegation's three."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
-"""The seconds after the start of an alert, such as a default, at which a calendar reminds. It rings
-only if it has fetched the alert by then, and some calendars fetch once a day or a week."""
+"""The seconds after the start of an alert or a warning at which a calendar reminds. It rings only
+if it has fetched the notice by then, and some calendars fetch once a day or a week."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """These stay on their own day. Other notices without a deadline move along with today."""
@@ -91,7 +91,7 @@ class Feed:
 def _triggers(notice: Notice) -> Iterator[str]:
     if notice.deadline:
         yield from (f"TRIGGER:-{before}" for before in ALARMS)
-    if notice.since and notice.weight is Weight.ALERT:
+    if notice.since and notice.weight >= Weight.WARNING:
         for seconds in NEWS_ALARMS:
             yield f"TRIGGER;VALUE=DATE-TIME:{_time(notice.since + seconds):%Y%m%dT%H%M%SZ}"
 

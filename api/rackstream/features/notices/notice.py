@@ -42,6 +42,7 @@ class Kind(StrEnum):
     RESERVE_DRAW = "Reserve spent"
     VEHICLE_REPLACED = "Vehicle replaced"
     CALLED_LOAN = "Your loan is called"
+    OPEN_OFFER = "Your offer is still open"
     FREEZE = "Shares frozen"
     FORCED_TRANSFER = "Forced transfer"
     RECOVERY = "Wallet recovery"

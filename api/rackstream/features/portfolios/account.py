@@ -26,6 +26,7 @@ from rackstream.features.offerings.messages import OfferingPage, SubscriptionRow
 from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.portfolios import ledger
 from rackstream.features.portfolios.investor_book import Investments, InvestorBook
+from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.reader import TradeCache
@@ -39,6 +40,7 @@ class DueKind(StrEnum):
     """Money besides income that a claim pays."""
 
     PROCEEDS = "proceeds of the hardware"
+    SURPLUS = "proceeds of pledged shares, less their debt"
     LOAN = "loan payments"
     REFUND = "a refund"
     BID = "an outbid bid"
@@ -48,11 +50,13 @@ class DueKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """`cluster_id` is None for payments that the stablecoin refused earlier."""
+    """`cluster_id` is None for payments that the stablecoin refused earlier. A SURPLUS has its
+    `loan`."""
 
     kind: DueKind
     cluster_id: ClusterId | None
     usd6: int
+    loan: ShareLoanId | None = None
 
 
 @dataclass(frozen=True)
@@ -116,9 +120,8 @@ class AccountReader:
         )
         page = portfolio_page(owner, holdings, block.time)
         wallets = {(row.cluster.reading.id, owner) for row in page.rows}
-        wallets |= {
-            (one.history.id.cluster_id, one.history.wallet) for one in _own(borrowed, owner)
-        }
+        pledged = {loan.history.wallet: loan for loan in _own(borrowed, owner)}
+        wallets |= {(loan.history.id.cluster_id, wallet) for wallet, loan in pledged.items()}
         clusters = await reading.by_id(
             [*(key for key, _ in wallets), *(o.cluster_id for o in loans)]
         )
@@ -127,7 +130,11 @@ class AccountReader:
             if clusters[cluster_id].registered.status is ClusterStatus.RETIRED:
                 paid, claimable = await self._proceeds(block, cluster_id, wallet)
                 proceeds[cluster_id] = proceeds.get(cluster_id, 0) + paid + claimable
-                dues.append(Due(DueKind.PROCEEDS, cluster_id, claimable if wallet == owner else 0))
+                if wallet == owner:
+                    dues.append(Due(DueKind.PROCEEDS, cluster_id, claimable))
+                elif claimable and (loan := pledged[wallet]).holder == owner:
+                    surplus = max(loan.uncollected_usd6 - loan.debt_usd6, 0)
+                    dues.append(Due(DueKind.SURPLUS, cluster_id, surplus, loan.history.id))
         dues += await map_concurrently(partial(self._outbid, block, owner), clusters, _PARALLEL)
         dues += await self._deferred(block, owner)
         frozen = {row.cluster.reading.id for row in page.rows if row.is_frozen}

@@ -18,6 +18,7 @@ from rackstream.features.leases.plans import plan_refund_payout
 from rackstream.features.loans.plans import lending
 from rackstream.features.offerings.plans import refund
 from rackstream.features.portfolios.account import AccountReader, Due, DueKind
+from rackstream.features.share_loans.plans.borrower_plans import plan_collection
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
 from rackstream.formatting import price
@@ -26,6 +27,7 @@ from rackstream.types import Address
 
 _EVENTS: Final = {
     DueKind.PROCEEDS: ("CapitalProceeds", "CapitalClaimed"),
+    DueKind.SURPLUS: ("ShareLoans", "SurplusPaid"),
     DueKind.LOAN: ("Facility", "LenderPaid"),
     DueKind.REFUND: ("Offering", "InvestorRefunded"),
     DueKind.BID: ("Auction", "BidWithdrawn"),
@@ -61,18 +63,20 @@ async def plan_dues(
     return Plan(steps, terms)
 
 
-def paid_dues(logs: Iterable[Log]) -> Iterator[tuple[DueKind, int]]:
-    """The kinds and amounts of the payments in a claim's logs."""
+def paid_dues(logs: Iterable[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
+    """The kinds and amounts of the payments in a claim's logs, without those to a loan wallet."""
     for log in logs:
         for kind, (contract, name) in _EVENTS.items():
             event = contract_abi(contract).events[name]
             if log.topics[0] == event.topic:
-                yield kind, event.decode(log.topics, log.data)["amountUsd6"]
+                fields = event.decode(log.topics, log.data)
+                if kind is not DueKind.PROCEEDS or fields["owner"] == owner:
+                    yield kind, fields["amountUsd6"]
 
 
 async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
     platform = accounts.platform
-    if due.cluster_id is not None:
+    if due.cluster_id is not None and due.loan is None:
         planner = {
             DueKind.PROCEEDS: plan_proceeds_claim,
             DueKind.LOAN: lending.claim,
@@ -83,4 +87,6 @@ async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
     if due.kind is DueKind.LEASE_REFUND:
         return await plan_refund_payout(platform, owner)
     context = await ShareLoanContext.open(platform, owner, accounts.share_loans.reader)
+    if due.loan is not None:
+        return await plan_collection(context, due.loan)
     return await plan_owed_payment(context, owner)

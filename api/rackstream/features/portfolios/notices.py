@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -15,10 +15,13 @@ from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.positions import held_units
+from rackstream.features.share_loans.reader.book import PostedLoanOffer
 from rackstream.features.share_loans.reader.positions import LoanPhase
 from rackstream.features.shares.contract import Order, OrderKind, OrderStatus
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.trades.messages import share_count
+from rackstream.features.trades.reader import PostedShareOffer
+from rackstream.features.trades.reader import short_id as short_offer_id
 from rackstream.features.votes.messages import short_id
 from rackstream.features.votes.reader import WaitingVote
 from rackstream.formatting import CENT, SECONDS_A_DAY, dollars, utc
@@ -28,6 +31,8 @@ from rackstream.types import Address, ClusterId
 POLL_SECONDS: Final = 60
 ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
 """The end of an admission is a notice for this long before it, and after it."""
+
+_Offer = PostedShareOffer | PostedLoanOffer
 
 _LEGAL: Final = Action("See your rights", "/glossary#legal-order", "rackstream legal-order list")
 _FOR_HOLDERS: Final = frozenset({Kind.DELEGATION, Kind.VOTE, Kind.OBJECTION})
@@ -59,10 +64,12 @@ class WalletNotices:
     async def _of_clusters(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         reader, owner = self._accounts.notices, account.owner
         lent = (await self._accounts.share_loans.loans_of(account.block, owner)).lent
-        voting = {row.cluster.reading.id for row in account.page.rows if row.account.balance}
+        held, offers = +held_units(account), await self._open_offers(account)
+        pledged = {loan.history.id.cluster_id for loan in account.own_loans if loan.shares}
         recent = [one for one in account.entries if one.time > account.block.time - NEWS_SECONDS]
         invested = {
-            *+held_units(account),
+            *held,
+            *offers,
             *(row.reading.cluster_id for row in account.subscriptions if row.is_outstanding),
             # A keeper refunds a failed offering at once, and the subscriber must still learn of it.
             *(entry.cluster_id for entry in recent if entry.kind is EntryKind.REFUND),
@@ -75,11 +82,28 @@ class WalletNotices:
             for key, notices in (await reader.of_clusters(reading, invested | leased)).items()
             for notice in notices
             if key in invested or notice.kind in _FOR_LESSEES
-            if key in voting or notice.kind not in _FOR_HOLDERS
+            if key in held or notice.kind not in _FOR_HOLDERS
         ]
         votes = {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.VOTE}
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
-        return list(_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)]))
+        alerts = {notice.cluster_id for notice in found if notice.weight is Weight.ALERT}
+        return [
+            *_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)], pledged),
+            *(_of_offer(owner, offer) for key in offers if key in alerts for offer in offers[key]),
+        ]
+
+    async def _open_offers(self, account: AccountReading) -> dict[ClusterId, list[_Offer]]:
+        """The account's offers to buy shares or to lend against them, by cluster."""
+        block, owner = account.block, account.owner
+        trades = await self._accounts.trades.book(block)
+        loans = await self._accounts.share_loans.book(block)
+        found: dict[ClusterId, list[_Offer]] = {}
+        for key in trades.bidders.of(owner).keys() | loans.makers.of(owner):
+            bids = (bid for bid in trades.open_offers(block.time, key) if not bid.terms.is_sale)
+            offers: list[_Offer] = [*bids, *loans.open_offers(block.time, key)]
+            if own := [offer for offer in offers if offer.terms.maker == owner]:
+                found[key] = own
+        return found
 
     async def _freezes(self, account: AccountReading) -> list[Notice]:
         notices, at = [], account.block
@@ -113,15 +137,36 @@ class NoticePolls:
         self.get = KeyedCache(read, ENTRIES_KEPT, POLL_SECONDS).get
 
 
-def _for_voter(notices: Sequence[Notice], waiting: Sequence[WaitingVote]) -> Iterator[Notice]:
-    """A holder that has delegated is not asked to. A vote that does not wait for it is news."""
+def _for_voter(
+    notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
+) -> Iterator[Notice]:
+    """A holder that has delegated is not asked to. A vote that does not wait for it is news.
+    Shares in a loan wallet, as in the clusters `pledged`, must be freed in time."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
         if notice.kind is Kind.VOTE and notice.key not in asked | pending:
             yield replace(notice, weight=Weight.INFO)
+        elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
+            hint = "Shares in your loan wallet count only if you repay and release them first."
+            yield replace(notice, text=f"{notice.text} {hint}")
         elif notice.kind is not Kind.DELEGATION or notice.key in asked:
             yield notice
+
+
+def _of_offer(owner: Address, offer: _Offer) -> Notice:
+    what, noun, page = (
+        ("buy", "trade", "market")
+        if isinstance(offer, PostedShareOffer)
+        else ("lend against", "share-loan", "share-loans")
+    )
+    text = (
+        f"Your offer to {what} this cluster’s shares can be taken until"
+        f" {utc(offer.terms.expires_at)}, although they may be worth much less now."
+    )
+    key = short_offer_id(offer.id)
+    action = Action("Cancel it", f"/portfolio/{owner}/{page}", f"rackstream {noun} cancel {key}")
+    return Notice(Kind.OPEN_OFFER, Weight.ALERT, offer.terms.cluster_id, text, action, key=key)
 
 
 def _of_order(order: Order) -> Notice:
@@ -166,7 +211,8 @@ def _of_commitments(account: AccountReading) -> Iterator[Notice]:
             action = Action(
                 "Repay the loan", f"/cluster/{cluster_id}/share-loans/{borrower}", command
             )
-            deadline, since = (ends, None) if is_called else (None, ends)
+            called_at = ends - loan.stored.notice_days * SECONDS_A_DAY
+            deadline, since = (ends, called_at) if is_called else (None, ends)
             key = f"{borrower}-{ends}"
             yield Notice(
                 Kind.CALLED_LOAN, Weight.ALERT, cluster_id, text, action, deadline, since, key

@@ -94,7 +94,8 @@ class Quotes:
 @dataclass(frozen=True, slots=True)
 class TradeBook:
     """All offers, oldest first. By cluster: the offers that may be open, trades by number, and the
-    number of the last trade of REAL_USD6 or more. By account: the cluster and number of its trades.
+    number of the last trade of REAL_USD6 or more. By account: the cluster and number of its trades,
+    and the clusters in which it has offered to buy.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
@@ -102,6 +103,7 @@ class TradeBook:
     trades: Groups[int, int, DecodedEvent] = field(default_factory=Groups)
     last_real: dict[int, int] = field(default_factory=dict)
     parties: Groups[Address, tuple[ClusterId, int], None] = field(default_factory=Groups)
+    bidders: Groups[Address, ClusterId, None] = field(default_factory=Groups)
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> list[PostedShareOffer]:
         """The open offers of one cluster, or of all."""
@@ -125,6 +127,7 @@ class TradeBook:
             Groups(self.trades),
             dict(self.last_real),
             Groups(self.parties),
+            Groups(self.bidders),
         )
         for cluster_id in {book._apply(event) for event in events}:
             standing = book.standing.edit(cluster_id)
@@ -138,6 +141,8 @@ class TradeBook:
         if event.name == "OfferPosted":
             terms = ShareOffer(*event.fields["offer"])
             offer = PostedShareOffer(offer_id, terms, terms.shares)
+            if not terms.is_sale:
+                self.bidders.edit(terms.maker)[terms.cluster_id] = None
         elif event.name == "Traded":
             offer = replace(self.offers[offer_id], left=event.fields["sharesLeft"])
             cluster_id = offer.terms.cluster_id

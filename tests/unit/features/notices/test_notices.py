@@ -1,6 +1,8 @@
 """Each kind of notice appears with its cause. The bad day's are in `test_bad_day.py`."""
 
 import asyncio
+import re
+from datetime import UTC, datetime
 from uuid import uuid4
 
 import icalendar
@@ -111,6 +113,45 @@ def test_notices__legal_orders__reach_only_their_wallet(
     assert lost.keys() - notices().keys() == {"recovery"}
 
 
+def _offer_loan(terminal, life, lender):
+    life.give_usd(lender, 1_000 * USD)
+    line = "share-loan offer 1 --dollars 1000 --limit 20 --rate-bps 900 --notice-days 7"
+    return re.findall(r"Offer (\w+) is posted", terminal.ok(line, lender))[0]
+
+
+def test_notices__all_shares_are_collateral__tell_of_a_vote(
+    notices, terminal, life, holder, other_holder, operator, kyc_provider
+):
+    offer = _offer_loan(terminal, life, holder)
+    terminal.ok(f"share-loan admit 1 --borrower {other_holder}", kyc_provider)
+    terminal.ok(f"share-loan borrow {offer} --dollars 100 --shares 10", other_holder)
+
+    terminal.ok(f"vote propose 1 --dismiss-operator {operator}", holder)
+
+    found = notices(other_holder)
+    assert found.keys() == {"delegation", "vote"}
+    assert "repay" in found["delegation"]["text"]
+
+
+@pytest.mark.parametrize("noun", ["trade", "share-loan"])
+def test_notices__open_offer_in_a_default__ask_to_cancel_it(
+    notices, terminal, life, customer, noun
+):
+    life.attest(customer)
+    days_later(100)
+    if noun == "trade":
+        life.give_usd(customer, 100 * USD)
+        terminal.ok("trade buy 1 --shares 1 --price 100", customer)
+    else:
+        _offer_loan(terminal, life, customer)
+
+    found = notices(customer)
+
+    assert found.keys() >= {"default", "open-offer"}
+    terminal.ok(found["open-offer"]["command"].removeprefix("rackstream "), customer)
+    assert notices(customer) == {}
+
+
 def test_notices__admission_ends_soon__name_its_end(notices, life, customer):
     ends = int(chain.pending_timestamp) + 40 * DAY
     life.attest(customer, expiresAt=ends)
@@ -197,6 +238,16 @@ def test_notices__figures_are_disputed__last_until_the_ruling(
     assert "until the arbiter has decided" in disputed["disputed"]["text"]
     oracle.settle(1, epoch, Figures(1).word, sender=customer)
     assert notices().keys() == {"stale"}
+
+
+def test_calendar__loan_becomes_late__rings_long_before_its_default():
+    now, action = 1_800_000_000, Action("See", "/x", "")
+    notice = Notice(Kind.LATE_LOAN, Weight.WARNING, 1, "", action, now + 59 * DAY, now - DAY)
+
+    written = Feed(uuid4(), "Mine", "http://pages", "/", now, [notice]).calendar()
+
+    alarms = [alarm["TRIGGER"].dt for alarm in icalendar.Calendar.from_ical(written).walk("VALARM")]
+    assert datetime.fromtimestamp(now + 3 * 3_600, UTC) in alarms
 
 
 def test_calendar__long_text_with_separators__is_folded_and_read_back():

@@ -2,7 +2,9 @@
 
 import io
 import json
+import re
 from datetime import UTC, datetime
+from decimal import Decimal
 
 import pytest
 from ape import chain
@@ -14,7 +16,13 @@ from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.portfolios.positions import Default
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
-from tests.support.share_loans import lend_to_ada, loans_of, post_loan_offer, stream_income
+from tests.support.share_loans import (
+    lend_to_ada,
+    loans_of,
+    pass_days,
+    post_loan_offer,
+    stream_income,
+)
 
 
 @pytest.fixture(scope="module")
@@ -86,6 +94,29 @@ def test_worth__loan_against_shares_of_a_retired_cluster__is_lost_to_the_lender(
 
     assert console["portfolio"](place.mira)["total"]["gainUsd6"] == -7_500 * USD
     assert console["portfolio"](place.ada)["positions"][-1]["gainUsd6"] == 7_500 * USD
+
+
+def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, place, output):
+    system, issuer, ada = place.scenario.system, place.scenario.issuer, place.ada
+    lend_to_ada(place)
+    system.registry.retire(1, sender=issuer)
+    pass_days(2)
+    proceeds = place.share.totalSupply() // SHARE * 40 * USD
+    place.scenario.give_usd(issuer, proceeds)
+    place.coin.approve(system.capital, proceeds, sender=issuer)
+    system.capital.depositProceeds(1, proceeds, 0, bytes(32), sender=issuer)
+    held = place.share.balanceOf(ada) // SHARE + 600
+    due, before = held * 40 * USD - loans_of(place).debtUsd6(1, ada), place.coin.balanceOf(ada)
+    assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == due
+
+    console["claim"](ada)
+
+    paid = place.coin.balanceOf(ada) - before
+    # The debt has grown by two seconds' interest.
+    assert 0 <= due - paid < 100
+    said = re.findall(r"\$([\d,.]+) paid", output.getvalue())
+    assert sum(Decimal(amount.replace(",", "")) for amount in said) * USD == paid
+    assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == 0
 
 
 @pytest.mark.parametrize(("hardware", "covered"), [(50, 0), (150, 12), (300, 50), (999, 50)])

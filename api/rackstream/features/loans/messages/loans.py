@@ -12,7 +12,7 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading
-from rackstream.formatting import CENT, SECONDS_A_DAY, UNIT, counted, dollars, percent, utc
+from rackstream.formatting import CENT, SECONDS_A_DAY, UNIT, counted, dollars, percent, price, utc
 from rackstream.types import BPS
 
 LIMITS: Final = {
@@ -96,9 +96,10 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     if now < loan.state.starts_at:
         yield f"  largest payment if all is lent: {largest_payment(in_full(loan))}"
         yield "  repayment starts earlier once everything is lent"
+    yield "  paid by the cluster's income after its running cost, before the holders"
     yield (
-        "  paid by the cluster's income after its running cost, before the holders; in default if a"
-        f" payment is over {terms.grace_seconds // SECONDS_A_DAY} days late"
+        "  payments fall due by the second, interest from the first deposit on; in default once"
+        f" over {terms.grace_seconds // SECONDS_A_DAY} days behind"
     )
     yield f"  the money goes to {terms.payee}; {describe_agent(loan)}"
 
@@ -183,4 +184,4 @@ def describe_outcome(event: DecodedEvent) -> str:
         return f"{dollars(fields['amountUsd6'])} was divided among the lenders."
     if event.name == "Deposit":
         return f"You lent {dollars(fields['assets'])}. Your portfolio shows the loan."
-    return f"{dollars(fields['amountUsd6'])} was paid to {fields['payee']}."
+    return f"{price(fields['amountUsd6'])} was paid to {fields['payee']}."

@@ -10,7 +10,7 @@ from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import Groups
 from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
 from rackstream.formatting import SECONDS_A_DAY
-from rackstream.types import Address
+from rackstream.types import Address, ClusterId
 
 OFFER_EVENTS: Final = ("OfferPosted", "OfferCancelled")
 LENDER_EVENTS: Final = ("PaymentDeferred", "OwedPaid")
@@ -138,6 +138,8 @@ class ShareLoanBook:
     parties: Groups[Address, ShareLoanId, None] = field(default_factory=Groups)
     sales: Groups[Address, tuple[int, int], LoanEntry] = field(default_factory=Groups)
     """The sales of collateral, by buyer and by borrower."""
+    makers: Groups[Address, ClusterId, None] = field(default_factory=Groups)
+    """The clusters in which each account has offered a loan."""
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> Iterator[PostedLoanOffer]:
         """The open offers of one cluster, or of all."""
@@ -154,6 +156,7 @@ class ShareLoanBook:
         book = ShareLoanBook(
             dict(self.offers), dict(self.loans), dict(self.owed_usd6),
             Groups(self.standing), Groups(self.running), Groups(self.parties), Groups(self.sales),
+            Groups(self.makers),
         )  # fmt: skip
         for entry in entries:
             book._apply(entry, self)
@@ -169,6 +172,7 @@ class ShareLoanBook:
         if name == "OfferPosted":
             terms = LoanOffer(*fields["offer"])
             self._put_offer(PostedLoanOffer(fields["offerId"], terms, terms.amount_usd6))
+            self.makers.edit(terms.maker)[terms.cluster_id] = None
         elif name == "OfferCancelled":
             self._put_offer(replace(self.offers[fields["offerId"]], is_cancelled=True))
         elif name == "PaymentDeferred":
