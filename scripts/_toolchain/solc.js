@@ -7,7 +7,8 @@ const path = require('node:path');
 // The compiler looks up a function in its WebAssembly table for every call that may throw.
 // The lookup is slow, so its results are kept. The process has only this one table.
 const { get, set } = WebAssembly.Table.prototype;
-const entries = [];
+// Filled, because a sparse array would be a slow dictionary.
+const entries = new Array(2 ** 17).fill();
 WebAssembly.Table.prototype.get = function (index) {
   return (entries[index] ??= get.call(this, index));
 };

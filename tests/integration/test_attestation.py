@@ -20,6 +20,7 @@ from rackstream.audit.checks.finding import Outcome, Section
 from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.audit.system_audit import SystemAudit
 from rackstream.chain.contracts import Contract
+from rackstream.chain.deployments import load
 from rackstream.chain.platform import Platform
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.setup.other_clusters import synthetic_gpus
@@ -288,6 +289,10 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(w
     # A kill could cut off its answer to the agent, which would then send the proof again.
     new.end()
     new.set(RACKSTREAM_ORACLE_DATABASE_URL=world.database_url("new"))
+    # It must not index the last report yet: that would fetch cluster 1's proofs from a peer.
+    start = load(world.stage.deployments, LOCAL_CHAIN_ID).contracts["MetricsOracle"].block
+    blocks = (await world.client.block()).number - start
+    new.set(RACKSTREAM_ORACLE_CONFIRMATIONS=str(blocks))
     new.start()
     await world.ready([new])
     await world.give_manifests([new])
@@ -310,6 +315,12 @@ async def test_report__new_reporter_proposes__the_pledged_chip_still_gets_zero(w
     assert [reading.available_gpu_seconds for reading in readings] == [2 * 25_200, 2 * 3_600]
     (report,) = await world.reports(SECOND_EPOCH)
     assert report["transmitter"] == new.account.address
+    world.anvil.mine(blocks)
+
+    async def is_indexed():
+        return (await world.get(new, f"/v1/clusters/{CLUSTER}/reports/{SECOND_EPOCH}")).is_success
+
+    await world.until(is_indexed, "the report")
 
 
 async def test_accept__one_of_eight_gpus_unproven__fails(world, site):

@@ -7,6 +7,7 @@ import json
 import subprocess
 import sys
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 
@@ -16,12 +17,20 @@ from rackstream.chain.record import release_sources
 ROOT = Path(__file__).parents[2]
 NEWEST = contract_releases.newest_name()
 
-# Like an explorer's compiler, it cannot read files.
+# One input and one output a line. Like an explorer's compiler, it cannot read files.
 COMPILE = """
 const solc = require('./scripts/_toolchain/solc.js');
-const output = JSON.parse(solc.compile(require('node:fs').readFileSync(0, 'utf8')));
-process.stdout.write(JSON.stringify([solc.version(), output]));
+require('node:readline').createInterface(process.stdin).on('line', (input) => {
+  console.log(JSON.stringify([solc.version(), JSON.parse(solc.compile(input))]));
+});
 """
+
+
+@pytest.fixture(scope="module")
+def solc():
+    command = ["node", "--eval", COMPILE]
+    with subprocess.Popen(command, stdin=PIPE, stdout=PIPE, cwd=ROOT, encoding="utf-8") as process:
+        yield process
 
 
 def test_export_abis__newest_release_file__is_what_the_contracts_give():
@@ -31,13 +40,12 @@ def test_export_abis__newest_release_file__is_what_the_contracts_give():
     assert "is up to date" in ended.stdout
 
 
-def compiled(sources, given, names, output):
+def compiled(solc, sources, given, names, output):
     """One output of these contracts by name, from the standard input `given`."""
     selection = {sources.path_of(name): {name: [output]} for name in names}
     given = given | {"settings": given["settings"] | {"outputSelection": selection}}
-    command = ["node", "--eval", COMPILE]
-    printed = subprocess.check_output(command, input=json.dumps(given).encode(), cwd=ROOT)
-    version, found = json.loads(printed)
+    print(json.dumps(given), file=solc.stdin, flush=True)
+    version, found = json.loads(solc.stdout.readline())
     assert version.startswith(sources.compiler_version)
     return {name: found["contracts"][sources.path_of(name)][name] for name in names}
 
@@ -55,20 +63,22 @@ def ipfs_digest(content):
     return hashlib.sha256(b"\x0a" + varint(len(file)) + file).digest()
 
 
-def test_input_of__newest_release__gives_the_released_creation_code():
+def test_input_of__newest_release__gives_the_released_creation_code(solc):
     """All contracts while the release can change. Then one is enough, with the next test."""
     sources, contracts = release_sources.load(NEWEST), contract_releases.load(NEWEST).contracts
     for name in ["Waterfall"] if NEWEST in contract_releases.finished() else contracts:
-        output = compiled(sources, sources.input_of(name), [name], "evm.bytecode.object")[name]
+        output = compiled(solc, sources, sources.input_of(name), [name], "evm.bytecode.object")[
+            name
+        ]
         assert output["evm"]["bytecode"]["object"] == contracts[name].creation_code.hex(), name
 
 
 @pytest.mark.parametrize("release", contract_releases.finished())
-def test_input_of__finished_release__gives_the_metadata_in_its_creation_code(release):
+def test_input_of__finished_release__gives_the_metadata_in_its_creation_code(solc, release):
     """The metadata commits to compiler, settings and every source, and needs no code generation."""
     sources, contracts = release_sources.load(release), contract_releases.load(release).contracts
     whole = sources.standard_input
-    for name, output in compiled(sources, whole, contracts, "metadata").items():
+    for name, output in compiled(solc, sources, whole, contracts, "metadata").items():
         assert ipfs_digest(output["metadata"].encode()) in contracts[name].creation_code, name
         needed = {
             path: whole["sources"][path] for path in json.loads(output["metadata"])["sources"]
