@@ -68,6 +68,7 @@ test-slow: WORKERS = 4
 PYTEST = PYTHONHASHSEED=0 $(BIN)/python -m pytest --numprocesses $(WORKERS) --dist loadfile --no-loadscope-reorder
 
 # Runs pytest on the given folders, and forge with the given options beside it. Forge's output follows pytest's.
+# It has a lower priority, because a test's services keep polling for as long as the test waits for a core.
 with_forge = log=$$(mktemp); nice -n 5 forge test --summary $(2) >"$$log" 2>&1 & forge=$$!; \
 	trap 'kill $$forge 2>/dev/null; rm -f "$$log"' EXIT; trap 'exit 130' INT TERM; \
 	$(PYTEST) $(1); status=$$?; wait $$forge || status=1; cat "$$log"; exit $$status

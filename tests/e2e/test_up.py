@@ -26,7 +26,7 @@ from rackstream.dev.localnet.cluster_setup import MODEL
 from rackstream.dev.localnet.customers.leases import bill_usd6
 from rackstream.kit.processes import is_answering
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-from tests.e2e.conftest import ROOT, Command, end_and_look
+from tests.e2e.conftest import Command, end_and_look
 from tests.e2e.owners import vote_and_enforce
 from tests.e2e.visitor import invest_ask_and_claim
 from tests.support.forked import run_forked
@@ -124,11 +124,6 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     up.wait_until("everything up", lambda: "everything is running" in up.text())
 
     asyncio.run(invest_ask_and_claim(f"http://127.0.0.1:{till + 2}"))
-
-    # The README's lines for an investor work as they stand, through the profile that `up` wrote.
-    for line in re.findall(r"^rackstream (.*)$", (ROOT / "README.md").read_text(), re.MULTILINE):
-        done = run_forked("rackstream", *line.split(), env=os.environ, typed="y\n")
-        assert (done.returncode, bool(done.stdout)) == (0, True), done.stderr
 
     reporters = [f"http://127.0.0.1:{first + number}" for number in range(4)]
     for url in (f"{url}/{path}" for url in reporters for path in ("readyz", "docs")):

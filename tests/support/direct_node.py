@@ -7,6 +7,7 @@ signature. Anvil has the test accounts' keys and returns the receipt immediately
 from __future__ import annotations
 
 import asyncio
+import atexit
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -93,6 +94,13 @@ def _response(url: str, method: str, parameters: Iterable[Any]) -> Any:
 
 
 _idle_connections: dict[str, list[RpcConnection]] = defaultdict(list)
+
+
+@atexit.register
+def _close_connections() -> None:
+    for idle in _idle_connections.values():
+        while idle:
+            idle.pop().close()
 
 
 def _connection(url: str, idle: list[RpcConnection]) -> RpcConnection:
