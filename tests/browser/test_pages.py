@@ -83,6 +83,15 @@ async def test_portfolio__without_javascript__says_how_to_claim(open_page, marke
     assert await page.locator(f"text={HOSTILE_NAME}").count() >= 3
 
 
+async def test_portfolio__millions_to_claim__fit_a_phone(open_page, holder):
+    page = await open_page(f"/portfolio/{holder.address}", viewport=PHONE, has_own_clock=True)
+
+    await page.locator(".amount [data-rates] span").evaluate("e => e.textContent = '$4,340,000.69'")
+
+    await keep_picture(page, "portfolio-millions")
+    assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+
 async def shown_usd6(page: Page) -> int:
     """The amount on the page at this moment, in units."""
     shown = await page.locator(".amount [data-rates]").inner_text()

@@ -176,6 +176,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     given[lender] += 300_000 * USD
     console["enforce"](1, 300_000, lender)
     assert "auction" in cluster_kinds()
+    assert "$300,000.00" in notices_of(lender)["leading-bid"]["text"]
     assert int(loan_position()["bidUsd6"]) == owned.facility.debtUsd6()
     assert "would leave holders $1" in notices_of(holder)["auction"]["text"]
     skipping = terminal.json("portfolio buy --dollars 500 --dry-run", small)["result"]
@@ -187,15 +188,18 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     life.attest(buyer)
     life.give_usd(buyer, 320_000 * USD)
     console["bid"](1, 320_000, buyer)
+    assert notices_of(lender)["outbid"]["deadline"]
     assert claim(lender) == 300_000 * USD
 
     days_later(30)
+    worth = console["portfolio"](holder)["total"]["bidUsd6"]
     terminal.ok("auction close 1")
     assert cluster_kinds() == {"sold"}
     assert notices_of(holder).keys() == {"sold", "money-waiting"}
     assert "Buy or sell shares" not in get("/cluster/1")[0].text
     check_gains()
-    assert claim(holder) > 100_000 * USD
+    assert claim(holder) == pytest.approx(worth, abs=USD)
+    assert worth > 100_000 * USD
     assert claim(lender) > 80_000 * USD
     waiting = console["portfolio"](small)["valuation"]["claimableUsd6"]
     before = coin.balanceOf(small)

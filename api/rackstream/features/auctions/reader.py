@@ -120,6 +120,11 @@ class Sale:
             return Stage.FAILED
         return Stage.CLOSING if now < self.lot.ends_at + CLOSING_SECONDS else Stage.OVERDUE
 
+    def winning_division(self, now: int) -> PriceDivision | None:
+        """The division of a leading bid that can buy the cluster; None if there is no such bid."""
+        can_win = self.stage(now) in (Stage.BIDDING, Stage.CLOSING) and not self.is_below_floor
+        return self.division if can_win else None
+
 
 class AuctionReader:
     """Keeps the events that it has read. Its methods raise Unavailable or ChainError."""

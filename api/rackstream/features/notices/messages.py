@@ -228,7 +228,24 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
     outcome = f"and the leading bid of {bid} would leave holders {each}"
     if sale.is_below_floor:
-        outcome = f"but needs a bid of {dollars(floor)}, the floor, and only {bid} is bid"
+        outcome = f"but needs a bid of {price(floor)}, the floor, and only {bid} is bid"
     text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."
     since = sale.bids[-1].at
     yield Notice(Kind.AUCTION, Weight.ALERT, cluster.id, text, action, ends, since, sale.number)
+
+
+def of_bidder(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
+    """The state of a wallet's highest bid in a running auction."""
+    rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
+    if sale.lot is None or rank is None:
+        return
+    usd6, cluster_id = sale.bids[rank].amount_usd6, sale.cluster_id
+    action = _see(cluster_id, "See the bids", "/auction", "auction view")
+    key = f"{sale.number}-{usd6}"
+    if rank == 0:
+        text = f"The auction holds your {dollars(usd6)} until it ends, or somebody bids more."
+        yield Notice(Kind.LEADING_BID, Weight.INFO, cluster_id, text, action, key=key)
+    elif sale.stage(now) is Stage.BIDDING:
+        ends, since = sale.lot.ends_at, sale.bids[rank - 1].at
+        text = f"Your bid of {dollars(usd6)} no longer leads: you can bid again until {utc(ends)}."
+        yield Notice(Kind.OUTBID, Weight.WARNING, cluster_id, text, action, ends, since, key)

@@ -43,6 +43,8 @@ class Kind(StrEnum):
     VEHICLE_REPLACED = "Vehicle replaced"
     CALLED_LOAN = "Your loan is called"
     OPEN_OFFER = "Your offer is still open"
+    LEADING_BID = "Your bid leads"
+    OUTBID = "You are outbid"
     FREEZE = "Shares frozen"
     FORCED_TRANSFER = "Forced transfer"
     RECOVERY = "Wallet recovery"

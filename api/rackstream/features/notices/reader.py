@@ -15,7 +15,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.features.auctions.reader import AuctionReader
+from rackstream.features.auctions.reader import AuctionReader, Sale
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
@@ -90,6 +90,12 @@ class NoticeReader:
             financing = self._of_financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()
         return by_urgency(messages.without_superseded(notices))
+
+    async def sale(self, block: Block, cluster_id: ClusterId) -> Sale | None:
+        """None if the cluster has no Auction that can be read."""
+        if await self.offerings.at(block, cluster_id) is None:
+            return None
+        return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
 
     async def _unpaid_hours(self, reading: BlockReader, cluster_id: ClusterId) -> Iterable[Notice]:
         status = (await reading.cluster(cluster_id)).registered.status

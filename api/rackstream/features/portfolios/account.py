@@ -23,7 +23,6 @@ from rackstream.features.loans.reader.loans import LentReading, read_lent
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.offerings.messages import OfferingPage, SubscriptionRow
-from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.portfolios import ledger
 from rackstream.features.portfolios.investor_book import Investments, InvestorBook
 from rackstream.features.share_loans.contract import ShareLoanId
@@ -40,7 +39,7 @@ class DueKind(StrEnum):
     """Money besides income that a claim pays."""
 
     PROCEEDS = "proceeds of the hardware"
-    SURPLUS = "proceeds of pledged shares, less their debt"
+    SURPLUS = "proceeds of pledged shares after their debt"
     LOAN = "loan payments"
     REFUND = "a refund"
     BID = "an outbid bid"
@@ -217,9 +216,8 @@ class AccountReader:
         return paid, claimable
 
     async def _outbid(self, block: Block, owner: Address, number: int) -> Due:
-        cluster_id, sale = ClusterId(number), None
-        if await self.notices.offerings.at(block, cluster_id):
-            sale = await unless_broken(self.notices.auctions.sale(cluster_id, block), cluster_id)
+        cluster_id = ClusterId(number)
+        sale = await self.notices.sale(block, cluster_id)
         return Due(DueKind.BID, cluster_id, sale.refundable_usd6.get(owner, 0) if sale else 0)
 
     async def _deferred(self, block: Block, owner: Address) -> list[Due]:

@@ -18,10 +18,9 @@ from rackstream.features.leases.plans import plan_refund_payout
 from rackstream.features.loans.plans import lending
 from rackstream.features.offerings.plans import refund
 from rackstream.features.portfolios.account import AccountReader, Due, DueKind
-from rackstream.features.share_loans.plans.borrower_plans import plan_collection
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.share_loans.plans.lender_plans import plan_owed_payment
-from rackstream.formatting import price
+from rackstream.formatting import dollars, price
 from rackstream.kit.caches import in_time
 from rackstream.types import Address
 
@@ -88,5 +87,6 @@ async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
         return await plan_refund_payout(platform, owner)
     context = await ShareLoanContext.open(platform, owner, accounts.share_loans.reader)
     if due.loan is not None:
-        return await plan_collection(context, due.loan)
+        text = f"Your pledged shares’ proceeds repay their loan. You get about {dollars(due.usd6)}."
+        return await context.plan(text, "collect", *due.loan)
     return await plan_owed_payment(context, owner)

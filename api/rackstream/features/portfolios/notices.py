@@ -10,6 +10,7 @@ from typing import Final
 
 from rackstream.chain.views import Attestation
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
+from rackstream.features.notices.messages import of_bidder
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight, by_urgency
 from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
@@ -86,6 +87,9 @@ class WalletNotices:
         ]
         votes = {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.VOTE}
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
+        for key in {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.AUCTION}:
+            if sale := await reader.sale(account.block, key):
+                found += of_bidder(sale, owner, account.block.time)
         alerts = {notice.cluster_id for notice in found if notice.weight is Weight.ALERT}
         return [
             *_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)], pledged),

@@ -97,10 +97,15 @@ def held_units(account: AccountReading) -> Counter[ClusterId]:
 
 
 def of_shares(
-    account: AccountReading, cluster_id: ClusterId, book_usd6: int, bids: Sequence[Take]
+    account: AccountReading,
+    cluster_id: ClusterId,
+    book_usd6: int,
+    bids: Sequence[Take],
+    auction_usd6: int | None,
 ) -> Position:
     """The shares and the subscription of a cluster. `book_usd6` is the value of a whole share, and
-    `bids` are the trades that would sell them."""
+    `bids` are the trades that would sell them. An auction would pay `auction_usd6` for each of the
+    others."""
     units = held_units(account)[cluster_id]
     rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
     loans = [loan for loan in account.own_loans if loan.history.id.cluster_id == cluster_id]
@@ -120,11 +125,14 @@ def of_shares(
     pledged = sum(row.account.encumbered for row in rows) + sum(loan.shares for loan in loans)
     # A retired cluster's shares are worth their proceeds, and need no bid.
     unbid = 0 if cluster_id in account.proceeds_usd6 else units - units_of(bids)
+    auctioned = 0 if auction_usd6 is None else unbid
+    unbid -= auctioned
     notes = (
         (pledged, f"{share_count(pledged)} pledged."),
         (on_order, f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."),
         (unexplained > 0, f"{share_count(unexplained)} came by a transfer: the cost is unknown."),
         (unexplained < 0, f"{share_count(-unexplained)} left by a transfer: the price is unknown."),
+        (auctioned, f"The auction’s leading bid values {share_count(auctioned)}."),
         (unbid, f"No bid for {share_count(unbid)}."),
     )
     return Position(
@@ -134,7 +142,7 @@ def of_shares(
         returned,
         sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
         units * book_usd6 // UNIT + on_order,
-        cost_of(bids) + on_order,
+        cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
         not unexplained,
         units,
         unbid,

@@ -17,10 +17,8 @@ from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Group
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
-from rackstream.features.auctions.reader import Stage
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
-from rackstream.features.offerings.reader.offerings import unless_broken
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
@@ -193,7 +191,8 @@ class PortfolioReader:
                 self.profile(reading, cluster_id),
                 Order(cluster_id, False, units[cluster_id]).fill(bids),
             )
-            return positions.of_shares(account, cluster_id, profile.book_usd6, takes)
+            auction_usd6 = await self._auction_price_down(reading, cluster_id)
+            return positions.of_shares(account, cluster_id, profile.book_usd6, takes, auction_usd6)
 
         held = {*units, *(row.reading.cluster_id for row in account.subscriptions)}
         held |= {entry.cluster_id for entry in account.entries if entry.kind is EntryKind.SALE}
@@ -205,14 +204,20 @@ class PortfolioReader:
         found += [*positions.of_borrowing(account), *await self._lending(reading, account.owner)]
         return sorted(found, key=lambda position: position.cluster_id)
 
+    async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
+        """A whole share's part of a leading bid that can buy the cluster."""
+        sale = await self.accounts.notices.sale(reading.block, cluster_id)
+        division = sale.winning_division(reading.block.time) if sale else None
+        share = (await reading.cluster(cluster_id)).share
+        return division.holders_usd6 * UNIT // (share.supply or 1) if division and share else None
+
     async def _default(self, reading: BlockReader, cluster_id: ClusterId) -> Default | None:
         shared, block = self.accounts.notices, reading.block
         loans = await shared.loans.loans(reading, cluster_id)
         if loans is None or not any(loan.is_in_default for loan in loans.loans):
             return None
-        sale = await unless_broken(shared.auctions.sale(cluster_id, block), cluster_id)
-        is_bid = sale and sale.stage(block.time) in (Stage.BIDDING, Stage.CLOSING)
-        division = sale.division if sale and is_bid and not sale.is_below_floor else None
+        sale = await shared.sale(block, cluster_id)
+        division = sale.winning_division(block.time) if sale else None
         return Default(loans.debts_usd6, loans.value_usd6, division.lenders_usd6 if division else 0)
 
     async def _lending(self, reading: BlockReader, lender: Address) -> Iterable[Position]:
