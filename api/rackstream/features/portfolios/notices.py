@@ -91,6 +91,8 @@ class WalletNotices:
             if sale := await reader.sale(account.block, key):
                 found += of_bidder(sale, owner, account.block.time)
         alerts = {notice.cluster_id for notice in found if notice.weight is Weight.ALERT}
+        # Nobody can take an offer in a cluster that is sold.
+        alerts -= {notice.cluster_id for notice in found if notice.kind is Kind.SOLD}
         return [
             *_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)], pledged),
             *(_of_offer(owner, offer) for key in offers if key in alerts for offer in offers[key]),
