@@ -352,6 +352,7 @@ class World:
     ) -> None:
         """Send batches to the reporters, as an agent does; default: all that run."""
         targets = reporters or [one for one in self.reporters if one.is_alive]
+        taken: set[bytes] = set()
 
         async def deliver(reporter: ReporterProcess, body: bytes) -> None:
             async def is_taken() -> bool:
@@ -359,13 +360,18 @@ class World:
                     answer = await self.post(reporter, body)
                 except httpx.HTTPError:
                     return False
-                assert answer.status_code in (200, 503), answer.text
-                return answer.status_code == httpx.codes.OK
+                if answer.status_code == httpx.codes.OK:
+                    taken.add(body)
+                elif answer.status_code != httpx.codes.SERVICE_UNAVAILABLE:
+                    # The other reporters were quicker, and have already reported the hour.
+                    assert answer.json()["code"] == "backdated", answer.text
+                return answer.status_code != httpx.codes.SERVICE_UNAVAILABLE
 
             await self.until(is_taken, "batch taken")
 
         bodies = [batch.to_json() for batch in batches]
         await asyncio.gather(*(deliver(one, body) for one in targets for body in bodies))
+        assert not targets or taken == set(bodies), "no reporter has taken a batch"
 
     async def move_to(self, at: int) -> None:
         """Mine a block at the time `at`, unless the newest one is later."""
