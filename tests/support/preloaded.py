@@ -1,4 +1,4 @@
-"""The fork server of `forked` imports this, and so does once what each service would repeat."""
+"""Prepares the fork server of `forked`, so that its services need not import or compile again."""
 
 import gc
 import os
