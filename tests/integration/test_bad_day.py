@@ -184,18 +184,23 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     assert "Cluster 1 is left out. This cluster is being auctioned" in skipping["notes"][-1]
     step = get(f"/portfolio/{small.address}/order?clusters=1&side=buy&amount=$50")[0].json()
     assert "Warning: Cluster 1: Being auctioned." in step["text"]
-    buyer = other_issuer
+    buyer, rival = other_issuer, customer
     life.attest(buyer)
-    life.give_usd(buyer, 320_000 * USD)
-    console["bid"](1, 320_000, buyer)
-    assert notices_of(lender)["outbid"]["deadline"]
-    assert claim(lender) == 300_000 * USD
+    life.attest(rival)
+    for bidder, dollars in (rival, 320_000), (buyer, 340_000):
+        life.give_usd(bidder, dollars * USD)
+        console["bid"](1, dollars, bidder)
+    # The rival has nothing but its bid in this cluster.
+    assert notices_of(rival)["outbid"]["deadline"]
+    assert (claim(lender), claim(rival)) == (300_000 * USD, 320_000 * USD)
 
     days_later(30)
     worth = console["portfolio"](holder)["total"]["bidUsd6"]
     terminal.ok("auction close 1")
     assert cluster_kinds() == {"sold"}
     assert notices_of(holder).keys() == {"sold", "money-waiting"}
+    assert [one["kind"] for one in console["notices"](buyer)] == ["sold"]
+    assert console["notices"](rival) == []
     assert "Buy or sell shares" not in get("/cluster/1")[0].text
     check_gains()
     assert claim(holder) == pytest.approx(worth, abs=USD)

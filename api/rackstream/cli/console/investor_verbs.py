@@ -147,14 +147,14 @@ class InvestorConsole:
         self._invest(leases.rent, who, offer, gpus=gpus, hours=hours, **options)
 
     @_verb("claim('0x…')")
-    def claim(self, who: object = None, sender: object = None) -> None:
+    def claim(self, who: object = None, sender: object = None, *, yes: bool = True) -> None:
         """Pay out an account's income, proceeds, loan payments and refunds, to it or its payee.
 
         `sender` sends the transaction and pays the gas. Default: the account itself if it is in
-        ape; on a local chain otherwise TEST::0.
+        ape; on a local chain otherwise TEST::0. With `yes=False` it asks first.
         """
         owner = address_of(who)
-        self._call(claim_all, account=sender_for(who, owner, sender), owner=owner)
+        self._call(claim_all, account=sender_for(who, owner, sender), asks=not yes, owner=owner)
 
     @_verb("leases()")
     def leases(self) -> Result:

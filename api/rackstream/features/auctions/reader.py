@@ -120,6 +120,12 @@ class Sale:
             return Stage.FAILED
         return Stage.CLOSING if now < self.lot.ends_at + CLOSING_SECONDS else Stage.OVERDUE
 
+    def concerns(self, bidder: Address) -> bool:
+        """Whether the wallet has bid in the running auction, or has bought the cluster."""
+        if self.is_sold:
+            return self.bids[0].bidder == bidder
+        return self.lot is not None and any(bid.bidder == bidder for bid in self.bids)
+
     def winning_division(self, now: int) -> PriceDivision | None:
         """The division of a leading bid that can buy the cluster; None if there is no such bid."""
         can_win = self.stage(now) in (Stage.BIDDING, Stage.CLOSING) and not self.is_below_floor

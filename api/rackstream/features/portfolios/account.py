@@ -1,4 +1,4 @@
-"""Reads all that an account has in the clusters: shares, subscriptions, loans and leases."""
+"""Reads all that an account has in the clusters: shares, subscriptions, loans, leases, bids."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.gpu_lease import GpuLease
+from rackstream.features.auctions.reader import Sale
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.income.reader import PortfolioPage, portfolio_page
@@ -27,7 +28,7 @@ from rackstream.features.portfolios import ledger
 from rackstream.features.portfolios.investor_book import Investments, InvestorBook
 from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
-from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
 from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.caches import Turns, cached
 from rackstream.types import Address, ClusterId
@@ -40,6 +41,7 @@ class DueKind(StrEnum):
 
     PROCEEDS = "proceeds of the hardware"
     SURPLUS = "proceeds of pledged shares after their debt"
+    COLLATERAL = "proceeds of shares that secure your loan"
     LOAN = "loan payments"
     REFUND = "a refund"
     BID = "an outbid bid"
@@ -49,8 +51,8 @@ class DueKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """`cluster_id` is None for payments that the stablecoin refused earlier. A SURPLUS has its
-    `loan`."""
+    """`cluster_id` is None for payments that the stablecoin refused earlier. SURPLUS and
+    COLLATERAL have their `loan`."""
 
     kind: DueKind
     cluster_id: ClusterId | None
@@ -64,6 +66,8 @@ class AccountReading:
 
     Attributes:
         borrowed: The loans against shares of all its investor's wallets, also repaid ones.
+        lent: The open loans that it gave against shares.
+        sales: The Auctions in which it has ever bid.
         proceeds_usd6: By retired cluster, its part of the proceeds, claimed or not.
         entries: Oldest first.
         dues: Without the money that a freeze holds.
@@ -74,7 +78,9 @@ class AccountReading:
     subscriptions: Sequence[SubscriptionRow]
     loans: Sequence[LentReading]
     borrowed: Sequence[LoanPosition]
+    lent: Sequence[LoanPosition]
     leases: Sequence[GpuLease]
+    sales: Sequence[Sale]
     proceeds_usd6: Mapping[ClusterId, int]
     entries: Sequence[ledger.LedgerEntry]
     dues: Sequence[Due]
@@ -110,10 +116,10 @@ class AccountReader:
 
     async def read(self, reading: BlockReader, owner: Address) -> AccountReading:
         block = reading.block
-        holdings, (subscriptions, loans), borrowed, leases, entries = await asyncio.gather(
+        holdings, (subscriptions, loans), (borrowed, lent), leases, entries = await asyncio.gather(
             reading.holdings(owner),
             self._financing(reading, owner),
-            self._borrowed(reading, owner),
+            self._share_loans(reading, owner),
             self.leases.leases_of(block, owner),
             self.entries(block, owner),
         )
@@ -134,12 +140,23 @@ class AccountReader:
                 elif claimable and (loan := pledged[wallet]).holder == owner:
                     surplus = max(loan.uncollected_usd6 - loan.debt_usd6, 0)
                     dues.append(Due(DueKind.SURPLUS, cluster_id, surplus, loan.history.id))
-        dues += await map_concurrently(partial(self._outbid, block, owner), clusters, _PARALLEL)
+        sales = await self._sales(block, owner)
+        dues += [*_collateral_dues(lent), *_bid_dues(sales, owner)]
         dues += await self._deferred(block, owner)
         frozen = {row.cluster.reading.id for row in page.rows if row.is_frozen}
         ready = [due for due in dues if due.usd6 and due.cluster_id not in frozen]
         return AccountReading(
-            block, page, subscriptions, loans, borrowed, leases, proceeds, entries, ready
+            block,
+            page,
+            subscriptions,
+            loans,
+            borrowed,
+            lent,
+            leases,
+            sales,
+            proceeds,
+            entries,
+            ready,
         )
 
     @cached()
@@ -188,7 +205,10 @@ class AccountReader:
             )
         return list(filter(None, subscriptions)), loans
 
-    async def _borrowed(self, reading: BlockReader, owner: Address) -> list[LoanPosition]:
+    async def _share_loans(
+        self, reading: BlockReader, owner: Address
+    ) -> tuple[list[LoanPosition], list[LoanPosition]]:
+        """The loans that the account's investor took, and the open ones that the account gave."""
         block, cache = reading.block, self.share_loans
         book = await cache.book(block)
         # The wallet's own loans are known from events. Prefetch them and their clusters while the
@@ -204,7 +224,8 @@ class AccountReader:
             reading.by_id(own),
             map_concurrently(partial(self.notices.offerings.at, block), own, _PARALLEL),
         )
-        return await cache.positions(block, loans.borrowed)
+        lent = (loan for loan in loans.lent if loan.is_open and loan.id.borrower != owner)
+        return await cache.positions(block, loans.borrowed), await cache.positions(block, lent)
 
     async def _proceeds(self, block: Block, cluster_id: int, wallet: Address) -> tuple[int, int]:
         """The proceeds that were paid, and those that can be claimed."""
@@ -215,10 +236,11 @@ class AccountReader:
         )
         return paid, claimable
 
-    async def _outbid(self, block: Block, owner: Address, number: int) -> Due:
-        cluster_id = ClusterId(number)
-        sale = await self.notices.sale(block, cluster_id)
-        return Due(DueKind.BID, cluster_id, sale.refundable_usd6.get(owner, 0) if sale else 0)
+    async def _sales(self, block: Block, owner: Address) -> list[Sale]:
+        invested = await self._invested(block, owner)
+        cluster_ids = invested.auctioned if invested else ()
+        sales = await map_concurrently(partial(self.notices.sale, block), cluster_ids, _PARALLEL)
+        return list(filter(None, sales))
 
     async def _deferred(self, block: Block, owner: Address) -> list[Due]:
         rents, loans = await self.leases.leases(block), await self.share_loans.book(block)
@@ -231,6 +253,18 @@ class AccountReader:
 def _own(loans: Sequence[LoanPosition], owner: Address) -> list[LoanPosition]:
     """The loans of this wallet, and of lost ones that it has replaced."""
     return [loan for loan in loans if (loan.holder or loan.history.id.borrower) == owner]
+
+
+def _collateral_dues(lent: Sequence[LoanPosition]) -> Iterator[Due]:
+    for loan in lent:
+        if loan.phase is LoanPhase.RETIRED:
+            usd6 = min(loan.debt_usd6, loan.uncollected_usd6)
+            yield Due(DueKind.COLLATERAL, loan.history.id.cluster_id, usd6, loan.history.id)
+
+
+def _bid_dues(sales: Sequence[Sale], bidder: Address) -> Iterator[Due]:
+    for sale in sales:
+        yield Due(DueKind.BID, sale.cluster_id, sale.refundable_usd6.get(bidder, 0))
 
 
 def _financing_dues(

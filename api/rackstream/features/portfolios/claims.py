@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-from typing import Final
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.explain import explain
@@ -62,15 +62,32 @@ async def plan_dues(
     return Plan(steps, terms)
 
 
-def paid_dues(logs: Iterable[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
-    """The kinds and amounts of the payments in a claim's logs, without those to a loan wallet."""
+def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
+    """The kinds and amounts of the payments to the owner in a claim's logs. Collecting a loan also
+    pays its loan wallet, and its other party."""
+    deferred = {tx_hash for tx_hash, _ in _decoded(logs, "ShareLoans", "PaymentDeferred")}
+    repaid = {
+        tx_hash: fields["interestUsd6"] + fields["principalUsd6"]
+        for tx_hash, fields in _decoded(logs, "ShareLoans", "Repaid")
+        if fields["lender"] == owner != fields["borrower"]
+    }
+    for kind, event in _EVENTS.items():
+        for tx_hash, fields in _decoded(logs, *event):
+            if tx_hash not in repaid and (kind is not DueKind.PROCEEDS or fields["owner"] == owner):
+                yield kind, fields["amountUsd6"]
+    for tx_hash, usd6 in repaid.items():
+        if tx_hash not in deferred:
+            yield DueKind.COLLATERAL, usd6
+
+
+def _decoded(
+    logs: Sequence[Log], contract: str, name: str
+) -> Iterator[tuple[bytes, Mapping[str, Any]]]:
+    """The transaction and the fields of each event with this name."""
+    event = contract_abi(contract).events[name]
     for log in logs:
-        for kind, (contract, name) in _EVENTS.items():
-            event = contract_abi(contract).events[name]
-            if log.topics[0] == event.topic:
-                fields = event.decode(log.topics, log.data)
-                if kind is not DueKind.PROCEEDS or fields["owner"] == owner:
-                    yield kind, fields["amountUsd6"]
+        if log.topics[0] == event.topic:
+            yield log.tx_hash, event.decode(log.topics, log.data)
 
 
 async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
@@ -87,6 +104,6 @@ async def _plan(accounts: AccountReader, owner: Address, due: Due) -> Plan:
         return await plan_refund_payout(platform, owner)
     context = await ShareLoanContext.open(platform, owner, accounts.share_loans.reader)
     if due.loan is not None:
-        text = f"Your pledged shares’ proceeds repay their loan. You get about {dollars(due.usd6)}."
+        text = f"The pledged shares’ proceeds repay their loan. You get about {dollars(due.usd6)}."
         return await context.plan(text, "collect", *due.loan)
     return await plan_owed_payment(context, owner)

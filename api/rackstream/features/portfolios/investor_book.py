@@ -1,64 +1,76 @@
-"""Tracks where each account ever subscribed or lent, so that a portfolio reads only those."""
+"""Tracks where each account ever subscribed, lent or bid: a portfolio reads only those."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
+from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedBook, FollowedEvents, Groups
 from rackstream.chain.log_reader import MAX_ADDRESSES
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import ContractReverted, UndecodableAnswer
+from rackstream.features.clusters.governance import Auction, governance_of
 from rackstream.features.loans.contract import Facility
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""More facilities get requests of their own, so that they do not displace other events."""
+"""More contracts get requests of their own, so that they do not displace other events."""
 
 _Events = tuple[DecodedEvent, ...]
 
 _Lenders = Groups[Address, Address, _Events]
 """The facilities whose vault shares each account ever received, with its deposits."""
 
+_Bidders = Groups[Address, Address, None]
+"""The Auctions in which each account ever bid."""
+
 
 @dataclass(frozen=True, slots=True)
 class Investments:
     """The clusters that an account subscribed to, and the facilities that it lent through, both by
     cluster. `events` are its subscriptions, withdrawals, refunds and deposits, each with its
-    cluster and Unix second."""
+    cluster and Unix second. `auctioned` are the clusters for which it has bid."""
 
     clusters: Sequence[ClusterId]
     facilities: Sequence[tuple[ClusterId, Address]]
     events: Sequence[tuple[ClusterId, DecodedEvent, int]]
+    auctioned: Sequence[ClusterId]
+
+
+class _Contracts(NamedTuple):
+    facilities: Sequence[Address] = ()
+    auction: Address | None = None
 
 
 @dataclass(frozen=True)
 class _Subscribers:
-    """Each subscriber's clusters with its events, and the facilities of each of these clusters.
+    """Each subscriber's clusters with its events, and each cluster's facilities and Auction.
 
     A cluster borrows only after a subscription. By then, the registrar has checked its Vehicle.
     """
 
     clusters: Groups[Address, ClusterId, _Events] = field(default_factory=Groups)
-    facilities: dict[ClusterId, Sequence[Address]] = field(default_factory=dict)
+    contracts: dict[ClusterId, _Contracts] = field(default_factory=dict)
 
 
-class _VaultTransfers(FollowedEvents):
-    """The transfers and deposits of all `facilities`. Each must be added before its first one."""
+class _EventsOfMany(FollowedEvents):
+    """The events of all `contracts`, which share an ABI. Add each before its first event."""
 
-    def __init__(self, offering: Offering, start: int) -> None:
-        super().__init__(offering, ["Transfer", "Deposit"], start)
-        self.facilities: dict[Address, tuple[ClusterId, int]] = {}
+    def __init__(self, offering: Offering, abi: str, names: Sequence[str], start: int) -> None:
+        super().__init__(offering, names, start)
+        self._abi = contract_abi(abi)
+        self.contracts: dict[Address, tuple[ClusterId, int]] = {}
         """The cluster of each, and its rank there."""
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
-        client, addresses = self._contract.client, list(self.facilities)
-        abi = Facility(client, addresses[0]).abi
-        kinds = {abi.events[name].topic: abi.events[name] for name in self._names}
+        client, addresses = self._contract.client, list(self.contracts)
+        kinds = {self._abi.events[name].topic: self._abi.events[name] for name in self._names}
         for address in addresses if len(addresses) <= _MAX_FOLLOWED else ():
             client.follow(address, kinds)
         found = await map_concurrently(
@@ -73,7 +85,7 @@ class _VaultTransfers(FollowedEvents):
         )
         logs = [(kinds[log.topics[0]], log) for logs in found for log in logs]
         events = (DecodedEvent(of.name, of.decode(log.topics, log.data), log) for of, log in logs)
-        return sorted(events, key=lambda transfer: transfer.position)
+        return sorted(events, key=lambda event: event.position)
 
 
 class InvestorBook:
@@ -84,43 +96,59 @@ class InvestorBook:
         names = ["SharesSubscribed", "SubscriptionWithdrawn", "InvestorRefunded"]
         self._events = FollowedEvents(offering, names, start)
         self._subscribers = FollowedBook(self._events, _Subscribers(), self._subscribed)
-        self._transfers = _VaultTransfers(offering, start)
+        self._transfers = _EventsOfMany(offering, Facility.ABI, ["Transfer", "Deposit"], start)
         self._lenders = FollowedBook(self._transfers, _Lenders(), _transferred)
+        self._bids = _EventsOfMany(offering, Auction.ABI, ["BidPlaced"], start)
+        self._bidders = FollowedBook(self._bids, _Bidders(), _bid)
         self._known = _Subscribers()
 
     async def of(self, account: Address, block: int) -> Investments:
         """Raises Unavailable or ChainError."""
-        subscribers, known = await self._subscribers.at(block), self._transfers.facilities
+        subscribers, known = await self._subscribers.at(block), self._transfers.contracts
         if subscribers is not self._known:
             self._known = subscribers
-            for cluster_id, facilities in subscribers.facilities.items():
+            for cluster_id, (facilities, auction) in subscribers.contracts.items():
                 known.update({it: (cluster_id, rank) for rank, it in enumerate(facilities)})
-        lent = (await self._lenders.at(block)).of(account) if known else {}
+                if auction:
+                    self._bids.contracts[auction] = cluster_id, 0
+        lenders, bidders = await asyncio.gather(self._lenders.at(block), self._bidders.at(block))
+        lent = lenders.of(account)
         ranked = sorted(lent, key=known.__getitem__)
         subscribed = subscribers.clusters.of(account)
         groups = [*subscribed.items(), *((known[it][0], lent[it]) for it in ranked)]
         events = [(key, one, await self._events.time_of(one)) for key, own in groups for one in own]
-        return Investments(sorted(subscribed), [(known[it][0], it) for it in ranked], events)
+        loans = [(known[it][0], it) for it in ranked]
+        auctioned = sorted(self._bids.contracts[auction][0] for auction in bidders.of(account))
+        return Investments(sorted(subscribed), loans, events, auctioned)
 
     async def _subscribed(
         self, before: _Subscribers, events: Sequence[DecodedEvent]
     ) -> _Subscribers:
-        book = _Subscribers(Groups(before.clusters), dict(before.facilities))
+        book = _Subscribers(Groups(before.clusters), dict(before.contracts))
         for event in events:
             own, key = book.clusters.edit(event.fields["investor"]), event.fields["clusterId"]
             own[key] = (*own.get(key, ()), event)
-        new = list({event.fields["clusterId"] for event in events} - book.facilities.keys())
-        found = await map_concurrently(self._facilities, new, _PARALLEL)
-        book.facilities.update(zip(new, found, strict=True))
+        new = list({event.fields["clusterId"] for event in events} - book.contracts.keys())
+        found = await map_concurrently(self._contracts, new, _PARALLEL)
+        book.contracts.update(zip(new, found, strict=True))
         return book
 
-    async def _facilities(self, cluster_id: ClusterId) -> Sequence[Address]:
-        """A cluster's facilities, which never change. A broken Vehicle counts as having none."""
-        vehicle = (await self._offering.totals_of(cluster_id)).vehicle
+    async def _contracts(self, cluster_id: ClusterId) -> _Contracts:
+        """A cluster's contracts never change. A broken Vehicle counts as having none."""
+        totals = await self._offering.totals_of(cluster_id)
+        vehicle = Vehicle(self._offering.client, totals.vehicle)
         try:
-            return await Vehicle(self._offering.client, vehicle).facilities()
+            facilities, governance = await vehicle.facilities(), await governance_of(vehicle)
         except (ContractReverted, UndecodableAnswer):
-            return ()
+            return _Contracts()
+        return _Contracts(facilities, governance.auction.address if governance else None)
+
+
+async def _bid(before: _Bidders, events: Sequence[DecodedEvent]) -> _Bidders:
+    bidders = _Bidders(before)
+    for event in events:
+        bidders.edit(event.fields["bidder"])[event.log.address] = None
+    return bidders
 
 
 async def _transferred(before: _Lenders, events: Sequence[DecodedEvent]) -> _Lenders:

@@ -64,7 +64,6 @@ class WalletNotices:
 
     async def _of_clusters(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         reader, owner = self._accounts.notices, account.owner
-        lent = (await self._accounts.share_loans.loans_of(account.block, owner)).lent
         held, offers = +held_units(account), await self._open_offers(account)
         pledged = {loan.history.id.cluster_id for loan in account.own_loans if loan.shares}
         recent = [one for one in account.entries if one.time > account.block.time - NEWS_SECONDS]
@@ -75,7 +74,8 @@ class WalletNotices:
             # A keeper refunds a failed offering at once, and the subscriber must still learn of it.
             *(entry.cluster_id for entry in recent if entry.kind is EntryKind.REFUND),
             *(loan.cluster_id for loan in account.loans if loan.owed_usd6),
-            *(loan.id.cluster_id for loan in lent if loan.is_open),
+            *(loan.history.id.cluster_id for loan in account.lent),
+            *(sale.cluster_id for sale in account.sales if sale.concerns(owner)),
         }
         leased = {lease.cluster_id for lease in account.leases if not lease.is_settled}
         found = [
@@ -87,9 +87,8 @@ class WalletNotices:
         ]
         votes = {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.VOTE}
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
-        for key in {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.AUCTION}:
-            if sale := await reader.sale(account.block, key):
-                found += of_bidder(sale, owner, account.block.time)
+        for sale in account.sales:
+            found += of_bidder(sale, owner, account.block.time)
         alerts = {notice.cluster_id for notice in found if notice.weight is Weight.ALERT}
         # Nobody can take an offer in a cluster that is sold.
         alerts -= {notice.cluster_id for notice in found if notice.kind is Kind.SOLD}

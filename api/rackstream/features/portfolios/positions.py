@@ -21,8 +21,8 @@ from rackstream.features.offerings.messages import SubscriptionRow
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.share_loans.contract import RepaymentSource
-from rackstream.features.share_loans.reader.book import LoanHistory
-from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.share_loans.reader.book import LoanHistory, ShareLoanBook
+from rackstream.features.share_loans.reader.positions import LoanPhase, LoanPosition
 from rackstream.features.trades.messages import share_count
 from rackstream.features.trades.orders import Take, cost_of, units_of
 from rackstream.formatting import UNIT, dollars
@@ -203,8 +203,9 @@ def of_loans(
     return Position(PositionKind.LOAN, cluster_id, *amounts, is_known, notes=notes)
 
 
-def debt_worth(loan: LoanPosition, *, is_retired: bool) -> int:
+def _debt_worth(loan: LoanPosition) -> int:
     """Only shares secure such a loan. Those of a retired cluster leave just what they were paid."""
+    is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 
 
@@ -212,25 +213,31 @@ def of_borrowing(account: AccountReading) -> Iterator[Position]:
     """Each loan against the account's shares. Its gain is the interest, as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
-        cluster_id = loan.history.id.cluster_id
-        debt = debt_worth(loan, is_retired=cluster_id in account.proceeds_usd6)
+        cluster_id, debt = loan.history.id.cluster_id, _debt_worth(loan)
         amounts = principal + interest, borrowed, 0, -debt, -debt
         yield Position(PositionKind.BORROWED, cluster_id, *amounts)
 
 
-def of_lending(
-    lender: Address, loans: Sequence[LoanHistory], debts: Mapping[int, int]
-) -> Iterator[Position]:
-    """The loans that an account ever gave against shares, by cluster. `debts` has what it is owed
-    in each."""
+def of_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
+    """The loans that an account ever gave against shares, by cluster."""
+    lender, claimable = account.owner, {due.loan: due.usd6 for due in account.dues}
+    loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
     for cluster_id in sorted({loan.id.cluster_id for loan in loans}):
         own = [loan for loan in loans if loan.id.cluster_id == cluster_id]
         lent, principal, interest = map(
             sum, zip(*(_flows(one, lender) for one in own), strict=True)
         )
+        worth = 0
+        for loan in (loan for loan in account.lent if loan.history.id.cluster_id == cluster_id):
+            # Money that can be claimed counts as repaid. It pays the interest first.
+            due = claimable.get(loan.history.id, 0)
+            due_interest = min(due, loan.debt_usd6 - loan.stored.principal_usd6)
+            interest += due_interest
+            principal += due - due_interest
+            worth += _debt_worth(loan) - due
         is_known = not any(entry.event.name == "Assigned" for one in own for entry in one.entries)
         notes = [] if is_known else ["A loan was assigned: the price is unknown."]
-        amounts = lent, principal, interest, debts.get(cluster_id, 0), debts.get(cluster_id, 0)
+        amounts = lent, principal, interest, worth, worth
         yield Position(PositionKind.LENT, ClusterId(cluster_id), *amounts, is_known, notes=notes)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -201,7 +201,8 @@ class PortfolioReader:
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
             default = None if is_retired else await self._default(reading, cluster.id)
             found.append(positions.of_loans(account, cluster.id, default, is_retired=is_retired))
-        found += [*positions.of_borrowing(account), *await self._lending(reading, account.owner)]
+        book = await self.accounts.share_loans.book(block)
+        found += [*positions.of_borrowing(account), *positions.of_lending(account, book)]
         return sorted(found, key=lambda position: position.cluster_id)
 
     async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
@@ -219,17 +220,6 @@ class PortfolioReader:
         sale = await shared.sale(block, cluster_id)
         division = sale.winning_division(block.time) if sale else None
         return Default(loans.debts_usd6, loans.value_usd6, division.lenders_usd6 if division else 0)
-
-    async def _lending(self, reading: BlockReader, lender: Address) -> Iterable[Position]:
-        block, cache, debts = reading.block, self.accounts.share_loans, Counter[int]()
-        book = await cache.book(block)
-        loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
-        running = (loan for loan in loans if loan.is_open and loan.lender == lender)
-        for loan in await cache.positions(block, running):
-            cluster = await reading.cluster(loan.history.id.cluster_id)
-            is_retired = cluster.registered.status is ClusterStatus.RETIRED
-            debts[cluster.id] += positions.debt_worth(loan, is_retired=is_retired)
-        return positions.of_lending(lender, loans, debts)
 
     @cached(BLOCKS_KEPT)
     async def _members(self, block: Block) -> _Members:

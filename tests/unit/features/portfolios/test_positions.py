@@ -96,15 +96,25 @@ def test_worth__loan_against_shares_of_a_retired_cluster__is_lost_to_the_lender(
     assert console["portfolio"](place.ada)["positions"][-1]["gainUsd6"] == 7_500 * USD
 
 
-def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, place, output):
-    system, issuer, ada = place.scenario.system, place.scenario.issuer, place.ada
-    lend_to_ada(place)
+def _sell_hardware(place, usd6_per_share):
+    system, issuer = place.scenario.system, place.scenario.issuer
     system.registry.retire(1, sender=issuer)
     pass_days(2)
-    proceeds = place.share.totalSupply() // SHARE * 40 * USD
+    proceeds = place.share.totalSupply() // SHARE * usd6_per_share
     place.scenario.give_usd(issuer, proceeds)
     place.coin.approve(system.capital, proceeds, sender=issuer)
     system.capital.depositProceeds(1, proceeds, 0, bytes(32), sender=issuer)
+
+
+def _said_to_be_paid(output):
+    said = re.findall(r"\$([\d,.]+) paid", output.getvalue())
+    return sum(Decimal(amount.replace(",", "")) for amount in said) * USD
+
+
+def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, place, output):
+    ada = place.ada
+    lend_to_ada(place)
+    _sell_hardware(place, 40 * USD)
     held = place.share.balanceOf(ada) // SHARE + 600
     due, before = held * 40 * USD - loans_of(place).debtUsd6(1, ada), place.coin.balanceOf(ada)
     assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == due
@@ -114,9 +124,29 @@ def test_claim__proceeds_of_pledged_shares__pays_what_the_debt_leaves(console, p
     paid = place.coin.balanceOf(ada) - before
     # The debt has grown by two seconds' interest.
     assert 0 <= due - paid < 100
-    said = re.findall(r"\$([\d,.]+) paid", output.getvalue())
-    assert sum(Decimal(amount.replace(",", "")) for amount in said) * USD == paid
+    assert _said_to_be_paid(output) == paid
     assert console["portfolio"](ada)["valuation"]["claimableUsd6"] == 0
+
+
+@pytest.mark.parametrize("usd6_per_share", [5 * USD, 40 * USD])
+def test_claim__lender_against_sold_shares__gets_the_proceeds_up_to_the_debt(
+    console, place, output, usd6_per_share
+):
+    mira = place.mira
+    lend_to_ada(place)
+    _sell_hardware(place, usd6_per_share)
+    due = min(600 * usd6_per_share, loans_of(place).debtUsd6(1, place.ada))
+    before = place.coin.balanceOf(mira)
+    assert console["portfolio"](mira)["valuation"]["claimableUsd6"] == due
+    shown = _check_gain(console, place, mira)["lent against shares"]
+
+    console["claim"](mira, yes=True)
+
+    paid = place.coin.balanceOf(mira) - before
+    assert 0 <= paid - due < 100
+    assert _said_to_be_paid(output) == paid
+    after = _check_gain(console, place, mira)["lent against shares"]
+    assert 0 <= after["incomeUsd6"] - shown["incomeUsd6"] < 100
 
 
 @pytest.mark.parametrize(("hardware", "covered"), [(50, 0), (150, 12), (300, 50), (999, 50)])
