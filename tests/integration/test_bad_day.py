@@ -199,7 +199,7 @@ def test_bad_day__from_vote_to_sale__every_surface_warns_and_claim_pays_all(
     terminal.ok("auction close 1")
     assert cluster_kinds() == {"sold"}
     assert notices_of(holder).keys() == {"sold", "money-waiting"}
-    assert [one["kind"] for one in console["notices"](buyer)] == ["sold"]
+    assert [notice["kind"] for notice in console["notices"](buyer)] == ["sold"]
     assert console["notices"](rival) == []
     assert "Buy or sell shares" not in get("/cluster/1")[0].text
     check_gains()

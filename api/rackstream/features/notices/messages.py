@@ -237,7 +237,7 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
 def of_bidder(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
     """The state of a wallet's highest bid in a running auction."""
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
-    if sale.lot is None or rank is None or sale.stage(now) not in (Stage.BIDDING, Stage.CLOSING):
+    if sale.lot is None or rank is None:
         return
     usd6, cluster_id = sale.bids[rank].amount_usd6, sale.cluster_id
     action = _see(cluster_id, "See the bids", "/auction", "auction view")
