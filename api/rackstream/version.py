@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.4.0"
+VERSION: Final = "0.5.0"
 
 _ARCHIVED_COMMIT: Final = "$Format:%ct %H$"
 """`git archive` fills in the commit's time and hash; see `.gitattributes`."""

@@ -60,6 +60,7 @@ DOCUMENTED_IMPORTS = {
         *("Balance", "ChainClient", "OwnReceipt", "Signer", "VoucherChannel", "Wallet"),
         *("Client", "Client.ask", "Client.balance", "Client.close", "Client.get"),
         *("Client.openai", "Client.receipts", "Client.stream", "Client.transport"),
+        *("Client.ask_async", "Client.spending", "Spending"),
         *("BadApiKey", "GatewayUnavailable", "OfferRefused", "PaymentRefused"),
         *("RackstreamError", "SpendLimitReached"),
     ),

@@ -10,7 +10,7 @@ from tests.compatibility.interface import INTERFACES, RELEASES, ROOT, broken, re
 from tests.support.forked import run_forked
 
 NAMES = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir())
-NEWEST = "15b924b"
+NEWEST = "399b190"
 
 BAD_SETTINGS = {
     "api.agent": ([], "RACKSTREAM_AGENT_SOURCE"),

@@ -1,6 +1,6 @@
-"""A folder made by `init` and `apply` of release 15b924b, with its profile and its chain.
+"""Folders made by `init` and `apply` of earlier releases, with their profiles and chains.
 
-Its keys were made for this test, and have never been used on a public chain.
+The keys were made for this test, and have never been used on a public chain.
 """
 
 import json
@@ -15,17 +15,25 @@ from click.testing import CliRunner
 from rackstream.cli.root import rackstream
 from rackstream.kit.processes import is_answering, service_environment
 from tests.compatibility.interface import RELEASES
-from tests.compatibility.stored import until
+from tests.compatibility.stored import get, until
 from tests.support.forked import ForkedProgram
 from tests.support.ngram import NgramProcess
 from tests.support.own_node import Node
 from tests.support.ports import standing_ports
 
+RECEIPT_IN_BACKUP = {"15b924b": None, "399b190": "7355cc7f8cab89d2fd300a6f9b989233"}
+"""The receipt of one request, by release. 15b924b could make no backup."""
+
+
+@pytest.fixture(scope="module", params=RECEIPT_IN_BACKUP)
+def release(request):
+    return request.param
+
 
 @pytest.fixture(scope="module")
-def home(tmp_path_factory):
+def home(release, tmp_path_factory):
     folder = tmp_path_factory.mktemp("operator")
-    with tarfile.open(RELEASES / "15b924b-live.tar.xz") as archive:
+    with tarfile.open(RELEASES / f"{release}-live.tar.xz") as archive:
         archive.extractall(folder, filter="data")
     return folder
 
@@ -65,10 +73,15 @@ def test_apply__on_the_released_folder__changes_nothing(home, node):
     assert json.loads((home / "rack/var/fleet.json").read_text()) == json.loads(fleet)
 
 
-def test_serve__on_the_released_folder__sells_to_its_api_key(home, node):
+def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(
+    release, home, node, monkeypatch
+):
+    if receipt := RECEIPT_IN_BACKUP[release]:
+        monkeypatch.chdir(home / "rack")
+        assert "Restored." in run(home, "restore", "backups/first.tar", "--yes")
     file = home / "rack/rackstream.toml"
     file.write_text(re.sub(r"\[(keeper|web)\].*\nport.*", "", file.read_text()))
-    services = ("ORACLE", "GATEWAY")
+    services = ("ORACLE", "GATEWAY", "AGENT")
     ports = dict(zip(services, standing_ports(len(services)), strict=True))
     environment = service_environment(
         RACKSTREAM_CLOCK="chain",
@@ -79,12 +92,15 @@ def test_serve__on_the_released_folder__sells_to_its_api_key(home, node):
     serve = ForkedProgram("serve", command, environment, log, bool, directory=home / "rack")
     serve.launch()
     try:
-        for port in ports.values():
-            ready = f"http://127.0.0.1:{port}/readyz"
+        for name in ("ORACLE", "GATEWAY"):
+            ready = f"http://127.0.0.1:{ports[name]}/readyz"
             until(lambda url=ready: is_answering(url) or not serve.is_alive(), ready)
         assert serve.is_alive(), log.read_text()
+        gateway = f"http://127.0.0.1:{ports['GATEWAY']}/v1"
+        if receipt:
+            assert get(f"{gateway}/receipts/{receipt}")["receipt"]["chargeUsd6"] == "5"
         answer = httpx.post(
-            f"http://127.0.0.1:{ports['GATEWAY']}/v1/completions",
+            f"{gateway}/completions",
             json={"model": "rackstream-ngram", "prompt": "A rack", "max_tokens": 5},
             headers={"Authorization": f"Bearer {(home / 'rack/keys/api-key').read_text().strip()}"},
             timeout=60,
