@@ -83,10 +83,8 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     ):
         assert one["requests"] == served_so
         assert one["billedUsd6"] == one["takenUsd6"] == billed
-        assert one["cutOffUsd6"] == 0
+        assert one["repeats"] == one["cutOffUsd6"] == 0
         assert one["gasPerRequest"] == -(-one["gas"] // served_so) > 0
-    # An x402 payment is dated. The gateway can refuse it until it has seen the demo's jump in time.
-    assert by_voucher["repeats"] == 0
     assert by_x402["transferredUsd6"] >= by_x402["takenUsd6"]
     # 3 % of each batch, rounded down.
     batches = by_voucher["batches"] + by_x402["batches"]

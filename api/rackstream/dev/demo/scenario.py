@@ -224,6 +224,7 @@ class DemoScenario:
         return [holder.address]
 
     async def _sell(self, requests: Sequence[LlmRequest]) -> None:
+        await self.customers.wait_for_gateway_clock()
         for at in range(0, len(requests), _REQUESTS_A_CHECKPOINT):
             await self.customers.ask(requests[at : at + _REQUESTS_A_CHECKPOINT])
             await self._kept(self._until_settled)

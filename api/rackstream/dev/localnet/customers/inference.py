@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import httpx
 
+from rackstream.chain.clock import CACHE_SECONDS
 from rackstream.client.chat import RECEIPT_HEADER
 from rackstream.client.transport import AsyncPayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
@@ -130,6 +131,13 @@ class InferenceCustomers:
     @cached_property
     def _source(self) -> PromptSource:
         return PromptSource.of(load_corpus())
+
+    async def wait_for_gateway_clock(self) -> None:
+        """Wait until the gateway's cached time is newer than the chain's last jump. Until then, an
+        x402 payment seems to be valid for too long, and is refused."""
+        # The answer shows that no reading from before the jump is still under way.
+        await self._look("/healthz")
+        await asyncio.sleep(CACHE_SECONDS)
 
     async def ask(self, requests: Iterable[LlmRequest]) -> None:
         """Send all requests with their recorded lengths, and pay for them.
