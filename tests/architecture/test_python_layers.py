@@ -26,7 +26,7 @@ DOMAIN = {
 }
 FEATURES = (
     "platform", "clusters", "shares", "income", "reporters", "payments", "offerings", "loans",
-    "votes", "auctions", "notices", "trades", "leases", "outlooks", "share_loans",
+    "votes", "auctions", "leases", "notices", "trades", "outlooks", "share_loans",
     "portfolios", "power",
 )  # fmt: skip
 """A feature imports only those before it."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from rackstream.chain.event_reader import EventReader
@@ -63,6 +63,12 @@ class CrossChecks(EventReader):
             Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
             async for event in events
         }
+        return await self.metered(cluster_id, final, to)
+
+    async def metered(
+        self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures], to: int
+    ) -> list[MeteredHour]:
+        """These hours, oldest first, each with the power of its specification at block `to`."""
         hours: list[MeteredHour] = []
         spec, from_epoch = None, 0
         for epoch in sorted(final, reverse=True):

@@ -17,8 +17,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.income_check import Result
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.errors import RackstreamError
+from rackstream.features.income.check import describe_check
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import SECONDS_A_DAY, coins, price, utc
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
@@ -59,8 +63,10 @@ def platform_of(config: Config) -> Platform:
 async def examine(config: Config) -> list[Finding]:
     platform = platform_of(config)
     try:
-        machine, chain = await asyncio.gather(of_machine(config), of_chain(config, platform))
-        return machine + chain
+        machine, chain, income = await asyncio.gather(
+            of_machine(config), of_chain(config, platform), _income(config, platform)
+        )
+        return [*machine, *chain, income]
     finally:
         await platform.client.close()
 
@@ -144,6 +150,20 @@ async def of_chain(config: Config, platform: Platform) -> list[Finding]:
         return [good("node", age), report, await _gas_account(config, client)]
     except (RackstreamError, OSError) as error:
         return [bad("node", str(error), _REMEDIES["chain"])]
+
+
+async def _income(config: Config, platform: Platform) -> Finding:
+    """The check that holders see. The machine works whatever its result, so it is no problem."""
+    try:
+        notices, cluster_id = NoticeReader(platform), config.gpus.cluster_id
+        payers = await notices.payers.read(await newest_block(platform), cluster_id)
+        check = await notices.income.check(payers, cluster_id)
+    except (RackstreamError, OSError) as error:
+        return noted("income", f"is not checked: {error}")
+    text = describe_check(check)
+    if check.is_warning:
+        text += " Holders see this as a warning. `rackstream income import` passes income on."
+    return (good if check.result is Result.MATCHES else noted)("income", text)
 
 
 async def _gas_account(config: Config, client: ChainClient) -> Finding:

@@ -83,21 +83,10 @@ def income_sources(
 
     `payments` also has earlier ones that state a period.
     """
-
-    def is_related(payment: Payment) -> bool:
-        if payment.period is not None:
-            return False
-        is_own = payment.payer in officers and payment.source is not Source.OUTSIDE
-        return is_own or any(relation.covers(payment) for relation in relations)
-
-    payments = [
-        replace(one, source=Source.OUTSIDE) if one.is_direct and one.payer in officers else one
-        for one in payments
-    ]
     window = range(max(first, now - WINDOW_HOURS), now)
     hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}
-    paid = [payment for payment in payments if payment.epoch > now - WINDOW_HOURS]
-    unrelated = [payment for payment in paid if not is_related(payment)]
+    paid = [_classified(one, officers) for one in payments if one.epoch > now - WINDOW_HOURS]
+    unrelated = unrelated_payments(paid, relations, officers)
     by_source: Counter[Source] = Counter()
     by_payer: Counter[Address | None] = Counter()
     for payment in paid:
@@ -155,6 +144,24 @@ def income_sources(
         excluded_usd6=related + max(outside - rate, 0),
         outside_rate_usd6=rate,
     )
+
+
+def unrelated_payments(
+    payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
+) -> list[Payment]:
+    """The payments that count as income: lines of statements, and those of unrelated payers."""
+
+    def is_related(payment: Payment) -> bool:
+        is_own = payment.payer in officers and payment.source is not Source.OUTSIDE
+        return is_own or any(relation.covers(payment) for relation in relations)
+
+    classified = (_classified(payment, officers) for payment in payments)
+    return [one for one in classified if one.period is not None or not is_related(one)]
+
+
+def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
+    is_passed_on = payment.is_direct and payment.payer in officers
+    return replace(payment, source=Source.OUTSIDE) if is_passed_on else payment
 
 
 def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:

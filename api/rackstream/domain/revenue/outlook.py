@@ -200,6 +200,11 @@ def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | 
     return high if high <= limit else None
 
 
+def rent_after_down(rent_usd6: int, change_bps: int, months: int) -> int:
+    """The rent after some months, if it changes by `change_bps` a year."""
+    return int(rent_usd6 * _monthly(change_bps) ** months // _ONE**months)
+
+
 @lru_cache(maxsize=64)
 def _monthly(change_bps: int) -> int:
     """The monthly factor that makes this change in twelve months."""

@@ -69,6 +69,14 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
             yield Doubt(Oddity.WORK_WITHOUT_ENERGY, *span, text)
 
 
+def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
+    """The least time that was busy, but reported as idle, if the day's energy is true."""
+    excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
+    watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
+    idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)
+    return min(excess // watts, idle) if excess > 0 and watts > 0 else 0
+
+
 def sales_doubts(
     available_gpu_seconds: Mapping[Epoch, int], served_at: Iterable[int]
 ) -> Iterator[Doubt]:

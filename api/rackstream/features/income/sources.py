@@ -1,20 +1,26 @@
-"""Reads who paid a cluster in the last 30 days, and who holds its offices."""
+"""Reads who paid a cluster, what its GPUs did, and who holds its offices."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from rackstream.audit.cross_checks import CrossChecks
 from rackstream.audit.revenue_auditor import RELATION_EVENTS, RevenueAuditor, relations_of
 from rackstream.chain import roles
 from rackstream.chain.contracts import Contract, RelatedParties
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources, income_sources
+from rackstream.domain.revenue.income_check import HISTORY_DAYS, Day, income_days
+from rackstream.domain.revenue.income_sources import (
+    IncomeSources,
+    income_sources,
+    unrelated_payments,
+)
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -39,6 +45,7 @@ class Payers:
 
     reading: BlockReader
     income: IncomeSources
+    days: Sequence[Day]
     offices: Mapping[str, list[Address]]
     related: frozenset[Address]
 
@@ -91,9 +98,12 @@ class PayerReader:
         # An officer stays related after it has left its office.
         officers = {event.fields["account"] for event in grants}.union(*issuer.values())
         relations = relations_of(declared)
-        income = income_sources(Epoch(first or now), now, measured, payments, relations, officers)
+        first = Epoch(first or now)
+        income = income_sources(first, now, measured, payments, relations, officers)
+        hours = await CrossChecks(platform).metered(cluster_id, measured, at)
+        days = income_days(first, now, hours, unrelated_payments(payments, relations, officers))
         related = frozenset(officers).union(relation.account for relation in relations)
-        return Payers(reading, income, offices, related)
+        return Payers(reading, income, days, offices, related)
 
     async def _issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
         issuer = await self._platform.registry.read("issuerOf", cluster_id, block=at)
@@ -107,7 +117,7 @@ class PayerReader:
 
 
 class _History:
-    """One cluster's events. Hours and payments are dropped when they leave the window."""
+    """One cluster's events. Hours and payments are dropped after HISTORY_DAYS."""
 
     def __init__(self, platform: Platform, cluster_id: ClusterId) -> None:
         self._client = platform.client
@@ -127,7 +137,7 @@ class _History:
     async def until(
         self, block: Block, auditor: RevenueAuditor
     ) -> tuple[dict[Epoch, ClusterFigures], list[Payment]]:
-        to, oldest = block.number, Epoch(max(epoch_at(block.time) - WINDOW_HOURS, 0))
+        to, oldest = block.number, Epoch(24 * max(epoch_at(block.time) // 24 - HISTORY_DAYS, 0))
         async with self._turn:
             last, measured, payments = self._last, self._measured, self._payments
             if last and await self._client.continues(last, block):

@@ -8,12 +8,13 @@ from typing import Any, Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import ClusterStatus, cluster_spec
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.domain.revenue.income_sources import IncomeSources
+from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.auctions.messages import describe_per_share
 from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.governance import ProposalState
 from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.income.check import describe_check
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
@@ -36,8 +37,6 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "reserve_target_usd6": ("the reserve’s target", price),
 }
 """The fields of a specification whose rise leaves less for holders, with their format."""
-
-MAX_UNPAID_BPS: Final = 2_000
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
 """The first kind says nothing new beside the second."""
@@ -75,15 +74,11 @@ def of_state(cluster: ClusterReading) -> Iterator[Notice]:
         yield Notice(Kind.STALE, Weight.WARNING, cluster.id, text, action, since=since, key=epoch)
 
 
-def of_unpaid_hours(cluster_id: ClusterId, income: IncomeSources) -> Iterator[Notice]:
-    unpaid, busy = income.unpaid_gpu_seconds or 0, income.busy_gpu_seconds
-    if unpaid * BPS > busy * MAX_UNPAID_BPS:
-        text = (
-            f"Nobody has paid the cluster for {percent(unpaid, busy)} of the busy GPU-hours of the"
-            f" last 30 days: more than {MAX_UNPAID_BPS // 100} % can mean that income is diverted."
-        )
+def of_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
+    if check.is_warning:
         action = _see(cluster_id, "See who pays", "#payers", "cluster view")
-        yield Notice(Kind.UNPAID_HOURS, Weight.WARNING, cluster_id, text, action)
+        text, key = describe_check(check), "" if check.result is Result.LOW else check.result
+        yield Notice(Kind.UNPAID_HOURS, Weight.WARNING, cluster_id, text, action, key=key)
 
 
 def _end(cluster: ClusterReading) -> int | None:

@@ -19,8 +19,10 @@ from rackstream.features.auctions.reader import AuctionReader, Sale
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages
+from rackstream.features.notices.income_checks import IncomeChecker
 from rackstream.features.notices.notice import Notice, by_urgency
 from rackstream.features.offerings.contract import first_block
 from rackstream.features.offerings.reader.offerings import (
@@ -49,6 +51,8 @@ class NoticeReader:
         self._platform = platform
         self.payers = payers or PayerReader(platform, finds_payers=False)
         self.offerings = OfferingCache(platform)
+        self.leases = LeaseCache(platform)
+        self.income = IncomeChecker(self.offerings, self.leases)
         self.loans = LoanCache(platform)
         self.votes = VoteReader(platform)
         self.auctions = AuctionReader(platform)
@@ -101,7 +105,9 @@ class NoticeReader:
         status = (await reading.cluster(cluster_id)).registered.status
         is_running = status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
         payers = await self.payers.find(reading, cluster_id) if is_running else None
-        return messages.of_unpaid_hours(cluster_id, payers.income) if payers else ()
+        if payers is None:
+            return ()
+        return messages.of_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id))
 
     async def _of_financing(
         self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from rackstream.domain.revenue.outlook import Case
 from rackstream.features.clusters.outlook import Outlook, return_of
+from rackstream.features.income.check import describe_check, title_of
 from rackstream.formatting import CENT, counted, dollars, percent, price, utc
 from rackstream.types import EPOCH_SECONDS
 
@@ -62,6 +63,7 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
         else ""
     )
     return [
+        ("Income check", title_of(found.income_check), describe_check(found.income_check)),
         ("Inference", dollars(income.inference_usd6), "before fees and royalties"),
         ("Leases", dollars(income.leases_usd6), "rent for whole GPUs"),
         ("From outside", dollars(income.outside_usd6), outside),

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
+from rackstream.domain.revenue.income_check import IncomeCheck
 from rackstream.domain.revenue.income_sources import WINDOW_HOURS, IncomeSources
 from rackstream.domain.revenue.outlook import Assumptions, Deal, Debt
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
@@ -48,6 +49,7 @@ class Prospects:
     cluster_id: int
     outlook: Outlook
     income: IncomeSources
+    income_check: IncomeCheck
     offices: Mapping[str, list[Address]]
     contracted_usd6: int
     contracted_until: int | None
@@ -117,6 +119,7 @@ class OutlookReader:
             cluster_id,
             outlook,
             payers.income,
+            await self._notices.income.check(payers, cluster_id),
             {**payers.offices, **({"lenders’ agent": sorted(agents)} if agents else {})},
             sum(lease.rent_from_usd6(now) for lease in leases),
             max((lease.until_epoch * EPOCH_SECONDS for lease in leases), default=None),
@@ -129,9 +132,8 @@ async def read_prospects(
     platform: Platform, reading: BlockReader, payers: PayerReader, cluster_id: int
 ) -> Prospects:
     """For a command."""
-    reader = OutlookReader(
-        NoticeReader(platform, payers), TradeCache(platform), LeaseCache(platform)
-    )
+    notices = NoticeReader(platform, payers)
+    reader = OutlookReader(notices, TradeCache(platform), notices.leases)
     return await reader.read(reading, cluster_id)
 
 

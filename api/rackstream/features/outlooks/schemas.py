@@ -8,6 +8,7 @@ from pydantic import Field
 
 from rackstream.domain.revenue.outlook import Case
 from rackstream.features.clusters.outlook import Basis, Outlook
+from rackstream.features.income.check import IncomeCheckAnswer, income_check_answer
 from rackstream.formatting import UNIT
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, answer_block
 
@@ -77,6 +78,7 @@ class PayersAnswer(Model):
     covered_usd6: BigInteger = Field(description="Income from outside that is for these hours.")
     covered_gpu_seconds: int = Field(description="The busy time in its periods.")
     offices: dict[str, list[Account]]
+    income_check: IncomeCheckAnswer
 
 
 def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookAnswer:
@@ -100,4 +102,5 @@ def outlook_answer(outlook: Outlook, found: Prospects | None = None) -> OutlookA
 
 
 def payers_answer(found: Prospects) -> PayersAnswer:
-    return PayersAnswer.from_record(found.income, found, block=answer_block(found.block))
+    block, check = answer_block(found.block), income_check_answer(found.income_check)
+    return PayersAnswer.from_record(found.income, found, block=block, income_check=check)

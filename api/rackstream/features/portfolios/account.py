@@ -19,7 +19,6 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.income.reader import PortfolioPage, portfolio_page
 from rackstream.features.income.sources import PayerReader
-from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.loans import LentReading, read_lent
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.contract import first_block
@@ -109,7 +108,7 @@ class AccountReader:
         self.notices = NoticeReader(platform, payers)
         self.trades = TradeCache(platform)
         self.share_loans = ShareLoanCache(platform, self.trades.reader)
-        self.leases = LeaseCache(platform)
+        self.leases = self.notices.leases
         offering = self.notices.offerings.reader.contract
         self._book = None if offering is None else InvestorBook(offering, first_block(platform))
         self._turns = Turns()

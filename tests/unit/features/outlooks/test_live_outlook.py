@@ -66,8 +66,8 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
     assert (await asyncio.to_thread(terminal.json, "cluster view 1"))["payers"] == payers
     assert await asyncio.to_thread(terminal.json, "cluster outlook 1") == outlook
     assert (before["unpaidGpuSeconds"], payers["unpaidGpuSeconds"]) == (1_800, 0)
-    assert "50.00 % of the busy GPU-hours" in notices
-    assert "of the busy GPU-hours" not in page
+    assert (payers["incomeCheck"]["result"], "unpaid-hours" in notices) == ("unchecked", False)
+    assert payers["incomeCheck"]["text"] in page
     assert (payers["payers"], payers["offices"]["operator"]) == (2, [operator.address])
     assert "Related parties $6.00" in page
     assert "$48.00 reported by the operator: $2.00 is for 1.0 busy GPU-hours" in page

@@ -1,0 +1,183 @@
+"""Sets the dollars that a cluster received against the value of its busy GPU-hours.
+
+1. Each payment is assigned to the days that it is for, in proportion to their busy time.
+2. A day's busy time is the measured one, or more if only that explains the day's energy.
+3. The compared days begin 71 days ago. They end on any day of the last 41, because the income of
+   those days may still be on its way.
+4. The income `matches` if it reaches 60 % of the yardstick for one of these ends. It is `low` if it
+   does so for none, and the income of at least three days is due.
+
+The start is fixed, so an operator cannot pass for months with the payment for one good month.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from rackstream.domain.revenue.outlook import rent_after_down
+from rackstream.domain.revenue.plausibility import MeteredHour, hidden_gpu_seconds
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+from rackstream.types import BPS, EPOCH_SECONDS, Epoch
+
+MIN_BPS: Final = 6_000
+MONTH_DAYS: Final = 30
+LATE_DAYS: Final = 31 + 10
+"""The first day of a month is paid for by a statement that comes ten days after that month."""
+
+MIN_DAYS: Final = 3
+UNCHECKED_DAYS: Final = 45
+"""From this age of a cluster on, `unchecked` is a warning."""
+
+HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
+"""The compared days, and the month before them."""
+
+
+class Result(StrEnum):
+    MATCHES = "matches"
+    LOW = "low"
+    UNCHECKED = "unchecked"
+
+
+class Basis(StrEnum):
+    FORECAST = "forecast"
+    INDEX = "index"
+    HISTORY = "history"
+
+
+class Yardstick(NamedTuple):
+    """The rent of a busy GPU-hour on the day `since`, and its change in a year."""
+
+    basis: Basis
+    rent_usd6: int
+    since: int = 0
+    change_bps: int = 0
+
+    def value_down_usd6(self, day: Day) -> int:
+        months = max(day.number - self.since, 0) // MONTH_DAYS if self.change_bps else 0
+        rent = rent_after_down(self.rent_usd6, self.change_bps, months)
+        return rent * day.busy_gpu_seconds // EPOCH_SECONDS
+
+
+class Day(NamedTuple):
+    """A day in UTC, counted from 1970. Its busy time includes the hidden one."""
+
+    number: int
+    busy_gpu_seconds: int
+    hidden_gpu_seconds: int
+    received_usd6: int
+    has_statement: bool
+
+
+@dataclass(frozen=True)
+class IncomeCheck:
+    """The result, and the sums of the compared `days`. Without such days, the sums are 0.
+
+    Attributes:
+        age_days: The days since the cluster went live.
+        hidden_gpu_seconds: The part of the busy time that was reported as idle.
+    """
+
+    result: Result
+    yardstick: Basis | None
+    age_days: int
+    days: range = range(0)
+    busy_gpu_seconds: int = 0
+    hidden_gpu_seconds: int = 0
+    expected_usd6: int = 0
+    received_usd6: int = 0
+
+    @property
+    def missing_usd6(self) -> int:
+        return max(self.expected_usd6 - self.received_usd6, 0)
+
+    @property
+    def received_bps(self) -> int:
+        return self.received_usd6 * BPS // (self.expected_usd6 or 1)
+
+    @property
+    def is_warning(self) -> bool:
+        is_overdue = self.result is Result.UNCHECKED and self.age_days >= UNCHECKED_DAYS
+        return is_overdue or self.result is Result.LOW
+
+
+def income_days(
+    first: Epoch, now: Epoch, hours: Iterable[MeteredHour], payments: Iterable[Payment]
+) -> list[Day]:
+    """The last HISTORY_DAYS and today, oldest first, of a cluster that went live in `first`.
+
+    `payments` are those of unrelated payers.
+    """
+    known = range(max(first // 24, now // 24 - HISTORY_DAYS), now // 24 + 1)
+    metered: defaultdict[int, list[MeteredHour]] = defaultdict(list)
+    for hour in hours:
+        metered[hour.epoch // 24].append(hour)
+    hidden = {day: hidden_gpu_seconds(metered[day]) for day in known}
+    busy = {
+        day: hidden[day] + sum(hour.figures.busy_gpu_seconds for hour in metered[day])
+        for day in known
+    }
+    received, stated = dict.fromkeys(known, 0), set[int]()
+    for payment in payments:
+        period = _days_of(payment, first)
+        days = range(max(period.start, known.start), min(period.stop, known.stop))
+        work = sum(busy[day] for day in days)
+        usd6 = (payment.amount_usd6 - payment.fees_usd6) * len(days) // (len(period) or 1)
+        for day in days:
+            received[day] += usd6 * busy[day] // work if work else usd6 // len(days)
+        if payment.source is Source.OUTSIDE:
+            stated.update(days)
+    return [Day(day, busy[day], hidden[day], received[day], day in stated) for day in known]
+
+
+def _days_of(payment: Payment, first: Epoch) -> range:
+    """Income from outside that states no period is that of the 30 days up to its payment."""
+    stop = payment.epoch // 24 + 1
+    start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
+    if payment.period is not None:
+        start, stop = payment.period.start // 24, payment.period.stop // 24
+    return range(max(start, first // 24), stop)
+
+
+def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
+    """Check the result of `income_days`. Without a yardstick, the month before the compared days
+    takes its place. That month can show a fall, but may itself have been too low."""
+    earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
+    yardstick = yardstick or _own_yardstick(earlier)
+    if yardstick is None:
+        return IncomeCheck(Result.UNCHECKED, None, age_days)
+    values = [yardstick.value_down_usd6(day) for day in days]
+
+    def until(end: int, result: Result) -> IncomeCheck:
+        return IncomeCheck(
+            result,
+            yardstick.basis,
+            age_days,
+            range(days[0].number, days[0].number + end),
+            sum(day.busy_gpu_seconds for day in days[:end]),
+            sum(day.hidden_gpu_seconds for day in days[:end]),
+            sum(values[:end]),
+            sum(day.received_usd6 for day in days[:end]),
+        )
+
+    due = len(days) - 1 - LATE_DAYS
+    ends = [end for end in range(len(days), max(due, MIN_DAYS) - 1, -1) if any(values[:end])]
+    checks = (until(end, Result.MATCHES) for end in ends)
+    best = max(checks, key=lambda check: min(check.received_bps, BPS), default=None)
+    if best and best.received_bps >= MIN_BPS:
+        return replace(best, result=Result.UNCHECKED) if yardstick.basis is Basis.HISTORY else best
+    if due not in ends:
+        return IncomeCheck(Result.UNCHECKED, yardstick.basis, age_days)
+    stated = [end for end in ends if days[end - 1].has_statement]
+    return until(max(stated, default=due), Result.LOW)
+
+
+def _own_yardstick(days: Sequence[Day]) -> Yardstick | None:
+    busy = sum(day.busy_gpu_seconds for day in days)
+    received = sum(day.received_usd6 for day in days)
+    if len(days) < MONTH_DAYS or not busy or not received:
+        return None
+    return Yardstick(Basis.HISTORY, received * EPOCH_SECONDS // busy)

@@ -1,0 +1,81 @@
+"""The check of a cluster's income, in words and as JSON."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pydantic import Field
+
+from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Result
+from rackstream.formatting import SECONDS_A_DAY, dollars, utc
+from rackstream.schemas import BigInteger, Model
+from rackstream.types import EPOCH_SECONDS
+
+_TITLES: Final = {Result.MATCHES: "Matches", Result.LOW: "Low", Result.UNCHECKED: "Not checked"}
+
+_YARDSTICKS: Final = {
+    Basis.FORECAST: "the rent of the offering’s forecast",
+    Basis.INDEX: "the lease price index of other operators",
+    Basis.HISTORY: "its own rent of the month before",
+}
+
+_NO_YARDSTICK: Final = (
+    "The income cannot be checked: the cluster has no published forecast, and other operators have"
+    " leased too few GPUs of its model to give a price."
+)
+
+
+class IncomeCheckAnswer(Model):
+    """The income of some days, set against the value of their busy GPU-hours. If no days were
+    compared, the times are null and the sums are 0."""
+
+    result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")
+    is_warning: bool = Field(description="`low`, or `unchecked` after 45 days.")
+    text: str
+    yardstick: Basis | None = Field(description="The source of the expected rent.")
+    starts_at: int | None
+    ends_at: int | None
+    busy_gpu_seconds: int
+    hidden_gpu_seconds: int = Field(description="The part that only the energy shows as busy.")
+    expected_usd6: BigInteger
+    received_usd6: BigInteger = Field(description="Without related parties, fees and royalties.")
+    missing_usd6: BigInteger
+
+
+def income_check_answer(check: IncomeCheck) -> IncomeCheckAnswer:
+    return IncomeCheckAnswer.from_record(
+        check,
+        text=describe_check(check),
+        starts_at=check.days.start * SECONDS_A_DAY or None,
+        ends_at=check.days.stop * SECONDS_A_DAY or None,
+    )
+
+
+def title_of(check: IncomeCheck) -> str:
+    return _TITLES[check.result]
+
+
+def describe_check(check: IncomeCheck) -> str:
+    """The result with its figures and its yardstick. It says what was measured, not why."""
+    if check.yardstick is None:
+        return _NO_YARDSTICK
+    if not check.days:
+        return (
+            "The income is not checked: no busy GPU-hours are measured whose income is due. A"
+            " month’s income is due ten days after its end."
+        )
+    first, last = (utc(day * SECONDS_A_DAY)[:10] for day in (check.days[0], check.days[-1]))
+    text = (
+        f"The cluster received {dollars(check.received_usd6, decimals=0)} for"
+        f" {check.busy_gpu_seconds // EPOCH_SECONDS:,} busy GPU-hours from {first} to {last}. At"
+        f" {_YARDSTICKS[check.yardstick]}, they are worth"
+        f" {dollars(check.expected_usd6, decimals=0)}."
+    )
+    if hidden := check.hidden_gpu_seconds // EPOCH_SECONDS:
+        text += f" {hidden:,} of these hours were reported as idle, but used the energy of work."
+    if check.result is Result.LOW:
+        return (
+            f"About {dollars(check.missing_usd6, decimals=0)} of income seems to be missing. {text}"
+            " Low prices can cause this, and so can income that was not passed on."
+        )
+    return text if check.result is Result.MATCHES else f"{_NO_YARDSTICK} {text}"

@@ -1,0 +1,57 @@
+"""Finds the yardstick for a cluster's income, and checks the income against it."""
+
+from __future__ import annotations
+
+from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Yardstick, check_income
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.clusters.outlook import RENT_CHANGES_BPS
+from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.features.income.sources import READINGS_KEPT, Payers
+from rackstream.features.leases.reader.cache import LeaseCache
+from rackstream.features.leases.reader.price_index import gpu_prices
+from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
+from rackstream.kit.caches import cached
+
+
+class IncomeChecker:
+    """Raises Unavailable or ChainError."""
+
+    def __init__(self, offerings: OfferingCache, leases: LeaseCache) -> None:
+        self._offerings, self._leases = offerings, leases
+
+    @cached(READINGS_KEPT)
+    async def check(self, payers: Payers, cluster_id: int) -> IncomeCheck:
+        cluster = await payers.reading.cluster(cluster_id)
+        now = epoch_at(payers.reading.block.time)
+        age_days = max(now - (cluster.registered.first_epoch or now), 0) // 24
+        yardstick = await self._forecast(payers, cluster) or await self._index(payers, cluster)
+        return check_income(payers.days, age_days, yardstick)
+
+    async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
+        """The forecast's rent falls as in the outlook's worst case."""
+        block = payers.reading.block
+        if (offering := await self._offerings.at(block, cluster.id)) is None:
+            return None
+        sheet = await unless_broken(self._offerings.term_sheet(block, offering), cluster.id)
+        if not (sheet and sheet.forecast and sheet.forecast.price_usd6):
+            return None
+        since = cluster.registered.first_epoch // 24
+        return Yardstick(Basis.FORECAST, sheet.forecast.price_usd6, since, min(RENT_CHANGES_BPS))
+
+    async def _index(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
+        """Leases that the cluster's own people have offered or rented are left out."""
+        block = payers.reading.block
+        book = await self._leases.leases(block)
+        own = {
+            account
+            for office in ("issuer", "sponsor", "operator")
+            for account in payers.offices.get(office, ())
+        }
+        others = [
+            indexed
+            for indexed in await self._leases.new_leases(block)
+            if (lease := book.leases[indexed.lease_id]).cluster_id != cluster.id
+            and own.isdisjoint((lease.lessee, book.offers[lease.offer_id].offer.maker))
+        ]
+        median = gpu_prices(others, cluster.spec.gpu_model)[0].median_usd6
+        return Yardstick(Basis.INDEX, median) if median else None

@@ -1,0 +1,109 @@
+"""The income check, for eight H100s that went live on day 1,000 with a forecast of $2.40."""
+
+import pytest
+
+from rackstream.domain.revenue.income_check import (
+    Basis,
+    Result,
+    Yardstick,
+    check_income,
+    income_days,
+)
+from rackstream.domain.revenue.plausibility import MeteredHour
+from rackstream.domain.revenue.revenue_audit import Payment, Source
+from rackstream.domain.telemetry.figures import ClusterFigures
+
+USD, LIVE, ALL = 10**6, 1_000, 8 * 3_600
+FORECAST = Yardstick(Basis.FORECAST, 2_400_000, LIVE, -2_000)
+BUSY = ClusterFigures(1, 8 * 600, ALL, ALL, ALL, 0)
+IDLE = ClusterFigures(1, 8 * 120, ALL, ALL, 0, 0)
+
+
+def earned(days):
+    """Rents fall by 20 % a year."""
+    return sum(int(8 * 24 * 2.4 * USD * 0.8 ** (day / 365)) for day in days)
+
+
+def statements(passed_on, first_month=31, earned=earned):
+    """Months of 31 days, each imported in the last hour of the tenth day after it."""
+    for stop in range(first_month, 1_000, 31):
+        days, paid_at = range(stop - 31, stop), (LIVE + stop + 10) * 24 - 1
+        usd6 = passed_on(earned(range(max(days.start, 0), stop)), stop)
+        period = range((LIVE + days.start) * 24, (LIVE + stop) * 24)
+        yield Payment(paid_at, "operator", usd6, Source.OUTSIDE, period=period)
+
+
+def check(age, payments, yardstick=FORECAST, figures=lambda _: BUSY):
+    first, now = LIVE * 24, (LIVE + age) * 24
+    epochs = range(max(first, now - 102 * 24), now)
+    hours = [MeteredHour(epoch, figures(epoch // 24 - LIVE), 700, 70) for epoch in epochs]
+    paid = [payment for payment in payments if payment.epoch <= now]
+    return check_income(income_days(first, now, hours, paid), age, yardstick)
+
+
+@pytest.mark.parametrize("first_month", [1, 14, 31])
+@pytest.mark.parametrize(
+    ("passed_on", "warned_from"),
+    [(lambda usd6, _: usd6, 91), (lambda usd6, _: usd6 // 2, 44), (lambda *_: USD, 44)],
+    ids=["honest", "keeps half", "keeps all but $1"],
+)
+def test_check_income__90_days__warns_only_of_those_who_keep_income(
+    passed_on, warned_from, first_month
+):
+    payments = list(statements(passed_on, first_month))
+    warned = [age for age in range(91) if check(age, payments).is_warning]
+    assert warned == list(range(warned_from, 91))
+
+
+def test_check_income__half_is_kept__names_the_missing_half_of_the_stated_month():
+    found = check(45, statements(lambda usd6, _: usd6 // 2))
+    assert (found.result, found.days) == (Result.LOW, range(LIVE, LIVE + 31))
+    assert found.missing_usd6 == pytest.approx(earned(range(31)) / 2, rel=0.02)
+
+
+def test_check_income__rents_have_fallen_for_years__matches():
+    found = check(950, statements(lambda usd6, _: usd6))
+    assert (found.result, round(found.received_bps, -3)) == (Result.MATCHES, 10_000)
+
+
+def test_check_income__a_later_start_of_the_skim__is_low_within_66_days():
+    payments = list(statements(lambda usd6, stop: usd6 // (2 if stop > 93 else 1)))
+    assert all(check(age, payments).result is Result.LOW for age in range(93 + 66, 200))
+
+
+def test_check_income__the_month_starts_quietly__its_income_follows_the_work():
+    def figures(day):
+        return BUSY if day in (0, *range(20, 31)) else IDLE
+
+    half = statements(lambda usd6, _: usd6 // 2, earned=lambda _: earned(range(12)))
+    assert check(45, half, figures=figures).result is Result.LOW
+
+
+def test_check_income__customers_pay_on_chain__matches_after_three_days_without_fees():
+    paid = [Payment((LIVE + day) * 24, "a", 470 * USD, fees_usd6=9 * USD) for day in range(3)]
+    found = check(3, paid)
+    assert check(1, paid).result is Result.UNCHECKED
+    assert (found.result, found.received_usd6) == (Result.MATCHES, 3 * 461 * USD)
+
+
+def test_check_income__work_is_reported_as_idle__the_energy_shows_it():
+    lying = ClusterFigures(1, 8 * 700, ALL, ALL, ALL // 4, 0)
+    found = check(45, statements(lambda usd6, _: usd6 // 4), figures=lambda _: lying)
+    assert (found.result, found.hidden_gpu_seconds) == (Result.LOW, 31 * 24 * ALL * 3 // 4)
+
+
+@pytest.mark.parametrize(("yardstick", "figures"), [(None, BUSY), (FORECAST, IDLE)])
+def test_check_income__no_yardstick_or_no_work__is_unchecked_and_warns_after_45_days(
+    yardstick, figures
+):
+    payments = list(statements(lambda usd6, _: usd6))
+    young, old = (check(age, payments, yardstick, lambda _: figures) for age in (44, 45))
+    assert (young.result, old.result) == (Result.UNCHECKED, Result.UNCHECKED)
+    assert (young.is_warning, old.is_warning) == (False, True)
+
+
+def test_check_income__only_its_own_months__show_a_fall_but_no_match():
+    steady = check(135, statements(lambda *_: USD), None)
+    fallen = check(135, statements(lambda usd6, stop: usd6 // (3 if stop > 62 else 1)), None)
+    assert (steady.result, steady.yardstick) == (Result.UNCHECKED, Basis.HISTORY)
+    assert (fallen.result, fallen.yardstick) == (Result.LOW, Basis.HISTORY)
