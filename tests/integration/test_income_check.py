@@ -1,0 +1,90 @@
+"""Three operators of offered clusters run the same 90 days. Their agents report no billed time."""
+
+import asyncio
+
+import pytest
+from ape import chain
+
+from rackstream.features.clusters.outlook import Forecast
+from rackstream.formatting import utc
+from tests.support import raising
+from tests.support.oracle import Figures, ReporterGroup, let_name_reporters, reporter_keys
+from tests.support.owners import life  # noqa: F401
+from tests.support.pages import text_of, visiting
+from tests.support.raising import DAY
+from tests.support.recorded import record, records, terminal  # noqa: F401
+from tests.support.scenario import USD, current_epoch, default_spec, travel_to_epoch
+
+# ruff: noqa: F811
+
+ALL = 8 * 3_600
+PASSED_ON = {1: lambda usd: usd, 2: lambda usd: usd / 2, 3: lambda _: 1}
+
+
+@pytest.fixture
+def reporters(life, admin, oracle_admin, keeper, issuer, newcomer, transfer_agent, holder):
+    """The clusters are live, each with a forecast of $2.40."""
+    system, offers = life.system, []
+    life.attest(holder)
+    for _ in PASSED_ON:
+        vehicle, cluster_id, share = raising.found_cluster(life, issuer)
+        charter, terms = raising.charter(life.operator, transfer_agent), raising.terms(newcomer)
+        data = vehicle.constitute.encode_input(cluster_id, [], charter, terms)
+        issuer.transfer(vehicle, 0, data=data + Forecast(2_400_000, is_stated=True).document)
+        system.registry.openFunding(cluster_id, sender=life.registrar)
+        offer = raising.Raise(life, system.offering, vehicle, cluster_id, share, issuer, newcomer)
+        offer.subscribe(holder, raising.HARD_CAP)
+        offers.append(offer)
+    offers[-1].close()
+    epoch = current_epoch() + 3
+    for offer in offers:
+        offer.allot([holder])
+        offer.vehicle.scheduleSpec(epoch, default_spec(), sender=life.trustee)
+    travel_to_epoch(epoch)
+    for offer in offers:
+        offer.vehicle.goLive(bytes([offer.cluster_id]) * 32, sender=life.trustee)
+    let_name_reporters(system, oracle_admin, admin)
+    keys = tuple(reporter_keys(1))
+    system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    life.give_usd(life.operator, 100_000 * USD)
+    return ReporterGroup(system.oracle, keys, keeper)
+
+
+async def test_income_check__three_operators__warns_of_the_two_who_keep_income(
+    reporters, record, terminal, operator, tmp_path
+):
+    first = int(reporters.oracle.nextEpoch(1))
+    figures = [Figures(number, 8 * 600, ALL, ALL, ALL, 0) for number in PASSED_ON]
+
+    def live_through(day):
+        """Ten days after each month of 30 days, its statement is imported."""
+        for epoch in range(first + 24 * (day - 1), first + 24 * day):
+            at = max(int(chain.pending_timestamp), (epoch + 1) * 3_600)
+            reporters.post_at(at, reporters.report(epoch, *figures))
+        if day in (40, 70):
+            usd = 30 * 24 * 8 * 2.4 * 0.8 ** ((day - 25) / 365)
+            last = utc(first * 3_600 + (day - 11) * DAY)[:10]
+            for number, passed_on in PASSED_ON.items():
+                path = tmp_path / "month.csv"
+                path.write_text(f"date,amount,reference\n{last},{passed_on(usd):.2f},M-{day}\n")
+                terminal.ok(f"income import {number} {path} --days 30", operator)
+
+    warned = {number: [] for number in PASSED_ON}
+    async with visiting(record.deployment) as site:
+        for day in range(1, 91):
+            await asyncio.to_thread(live_through, day)
+            for number, days in warned.items():
+                notices = await site.get(f"/v1/clusters/{number}/notices")
+                days += [day] * ("unpaid-hours" in notices.raise_for_status().text)
+        honest, half, none = [
+            (await site.get(f"/v1/clusters/{number}/payers")).json()["incomeCheck"]
+            for number in PASSED_ON
+        ]
+        page = text_of((await site.get("/cluster/2")).text)
+
+    assert warned == {1: [], 2: list(range(44, 91)), 3: list(range(44, 91))}
+    assert (honest["result"], honest["yardstick"]) == ("matches", "forecast")
+    assert int(half["missingUsd6"]) == pytest.approx(int(half["expectedUsd6"]) / 2, rel=0.05)
+    assert int(none["receivedUsd6"]) < 2 * USD
+    assert half["text"] in page
+    assert half["text"] in await asyncio.to_thread(terminal.ok, "cluster view 2")
