@@ -19,6 +19,8 @@ GAS_PRICE_ORACLE = "0x420000000000000000000000000000000000000F"
 GET_L1_FEE = "0x49948e0e"
 """The selector of its function getL1Fee(bytes)."""
 
+GET_OPERATOR_FEE = "0x275aedd2"
+
 
 @dataclass(frozen=True)
 class Refusal:
@@ -55,6 +57,7 @@ class Provider:
     """The result of every contract call."""
     l1_fee: int | None = None
     """What a transaction's data costs on L1. None: there is no such fee."""
+    operator_fee: int = 0
     balance: int = 0
     """Every account's, in wei."""
     tip: int = 0
@@ -85,6 +88,8 @@ class Provider:
             return _result(hex(self.newest))
         if method == "eth_call":
             if self.l1_fee is not None and parameters[0]["to"] == GAS_PRICE_ORACLE:
+                if parameters[0]["data"].startswith(GET_OPERATOR_FEE):
+                    return _result(_hash(self.operator_fee))
                 assert parameters[0]["data"].startswith(GET_L1_FEE)
                 return _result(_hash(self.l1_fee))
             return _result(self.call_result)

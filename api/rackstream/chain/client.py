@@ -25,7 +25,13 @@ from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Block, Fees, Log, Receipt
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import BlockMissing, ChainUnavailable, NodeRefused, Unavailable
+from rackstream.errors import (
+    BlockMissing,
+    ChainUnavailable,
+    ContractReverted,
+    NodeRefused,
+    Unavailable,
+)
 from rackstream.types import Address
 
 DEFAULT_TIMEOUT_SECONDS = 10.0
@@ -46,6 +52,7 @@ _GAS_PRICE_ORACLE: Final = Address("0x420000000000000000000000000000000000000F")
 """The contract GasPriceOracle, which all chains of the OP stack have at this address."""
 
 _GET_L1_FEE: Final = keccak256(b"getL1Fee(bytes)")[:4]
+_GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 
 
 class ChainClient(Providers):
@@ -235,6 +242,14 @@ class ChainClient(Providers):
         calldata = _GET_L1_FEE + encode(("bytes",), (transaction,))
         # On other chains, the address has no code and the result is empty.
         return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
+
+    async def operator_fee(self, gas: int) -> int:
+        """The present fee in wei that an OP-stack chain's operator adds to a transaction with this
+        much gas. It is 0 on other chains, and before the upgrade Isthmus."""
+        calldata = _GET_OPERATOR_FEE + encode(("uint256",), (gas,))
+        with suppress(ContractReverted):
+            return int.from_bytes(await self.call(_GAS_PRICE_ORACLE, calldata))
+        return 0
 
     # -- writing ----------------------------------------------------------------------------------
 

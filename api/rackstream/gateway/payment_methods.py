@@ -183,6 +183,12 @@ class PaymentMethods:
         if payment is not None:
             return await self._by_payment(_payment_of(payment), costs, highest, receipt_id)
         key = api_key_of(headers)
+        if key is None and "x-payment" in headers:
+            raise PaymentRefused(
+                "invalid_x402_version",
+                "the header X-PAYMENT is of x402 version 1, and this gateway accepts only version"
+                f" 2, in {PAYMENT_SIGNATURE_HEADER}: upgrade the x402 client",
+            )
         if key is None:
             # Not 401: x402 clients within OpenAI's SDK must send some key, and pay only after 402.
             wrong = "the API key is not one of this gateway; " if credential(headers) else ""

@@ -19,6 +19,7 @@ from rackstream.formatting import SECONDS_A_DAY, coins
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import keystore_of, newest_of, write_private
 from rackstream.kit.cli.accounts import address_in, find_signer
+from rackstream.service.transactions.gas_cost import EXAMPLE
 from rackstream.types import Address
 
 PLATFORM_GAS: Final = 65_000_000
@@ -38,11 +39,16 @@ PORTIONS: Final = 4
 _MINING_SECONDS: Final = 60
 
 _MIN_WEI_PER_GAS: Final = 50_000_000
-"""The lowest gas price to plan with. On rollups, most of the cost is a fee for data, not gas."""
+"""The lowest gas price to plan with."""
+
+_TYPICAL_GAS: Final = 100_000
 
 
 async def wei_per_gas(client: ChainClient) -> int:
-    return max((await client.fees()).max_fee, _MIN_WEI_PER_GAS)
+    """The price to plan with. It includes the fees that OP-stack chains add to a typical
+    transaction, doubled as the base fee is."""
+    added = await client.l1_fee(EXAMPLE) + await client.operator_fee(_TYPICAL_GAS)
+    return max((await client.fees()).max_fee + 2 * added // _TYPICAL_GAS, _MIN_WEI_PER_GAS)
 
 
 class _Refill(NamedTuple):

@@ -142,7 +142,7 @@ def test_client_command__receipts__lists_them(shop):
 
 def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(shop, monkeypatch, capsys):
     customer = shop.customer(75, USD, USD // 2)
-    headers = {"authorization": f"Bearer {customer.api_key}", "x-api-key": ""}
+    headers = {"authorization": f"Bearer {customer.api_key}", "x-api-key": "sk-ant-placeholder"}
     question = {"model": MODEL, "input": "What is a rack?", "tools": [{"type": "web_search"}]}
     for name in [name for name in os.environ if name.startswith("RACKSTREAM")]:
         monkeypatch.delenv(name)
@@ -180,5 +180,5 @@ def test_api_key__alone__shows_its_money_until_and_after_it_is_revoked(shop, mon
 
         # Voucher and x402 clients act on 402, and OpenAI's SDK makes them send some key.
         assert http.post("/v1/responses", json=question, headers=customer.pay()).status_code == 402
-        foreign = http.post("/v1/responses", json=question, headers={"x-api-key": "sk-wrong"})
+        foreign = http.post("/v1/responses", json=question, headers={"authorization": ""})
         assert (foreign.status_code, "not one of this gateway" in foreign.text) == (402, True)

@@ -236,6 +236,19 @@ async def test_settle__sent_again_after_settling__counts_as_settled_by_this_gate
     await careful.close()
 
 
+async def test_settle__gas_above_the_limit__is_never_pending_without_a_hash(cashier, payment):
+    taken = await cashier.exact.accept(payment, cashier.offer)
+    cashier.exact.batch_settler.sender.max_fee_per_gas = -1
+
+    with pytest.raises(PaymentRefused, match="gas costs more"):
+        await cashier.exact.verify(payment, cashier.offer)
+    async with cashier.working():
+        waiting = await cashier.exact.settle(taken.authorization, MOST, RECEIPT, 0.2)
+    response = await cashier.exact.response(waiting)
+
+    assert (response.error_reason, response.transaction) == ("unexpected_settle_error", "")
+
+
 async def test_settle__chain_too_slow__is_pending_and_settles_later(market, cashier, payment):
     taken = await cashier.exact.accept(payment, cashier.offer)
     market.node.rpc("evm_setAutomine", False)

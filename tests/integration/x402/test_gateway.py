@@ -102,6 +102,14 @@ async def test_httpx_client__request__is_charged_usage_and_credited_the_rest(
     assert published.summary.kind is BatchKind.X402
 
 
+async def test_payment__of_x402_version_1__is_refused_with_the_version(gateway):
+    async with httpx.AsyncClient(base_url=gateway.url, timeout=30) as http:
+        answer = await http.post("/v1/completions", json=ASKED, headers={"X-PAYMENT": "e30="})
+
+    assert answer.status_code == 402
+    assert "accepts only version 2" in answer.text
+
+
 async def test_offers__request_without_content__describe_the_endpoint_to_directories(gateway):
     async with httpx.AsyncClient(base_url=gateway.url, timeout=30) as http:
         answer = await http.post("/v1/chat/completions")

@@ -51,9 +51,10 @@ def test_xid__error__is_held_until_the_energy_counter_starts_again(readings, xid
     assert [watch.xid(xid, Vitals(), energy_mj, 0) for energy_mj, xid in readings] == xids
 
 
-@pytest.mark.parametrize(("xid", "code"), [(145, 145), (149, 60_001)])
-def test_xid__nvlink_error_and_the_driver_asks_nothing__counts_if_mostly_fatal(xid, code):
-    assert SicknessWatch().xid(xid, Vitals(recovery_action=0), 1, 0) == code
+@pytest.mark.parametrize("xid", [145, 149])
+def test_xid__nvlink_error__is_down_only_if_the_driver_asks_for_a_reset(xid):
+    codes = [SicknessWatch().xid(xid, Vitals(recovery_action=action), 1, 0) for action in (0, 1)]
+    assert codes == [xid, 60_001]
 
 
 def test_xid__contained_memory_error__is_up_until_one_is_not_contained():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.client import ChainClient
+from rackstream.hosting.gas import wei_per_gas
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.provider import Provider, serving
 
@@ -19,3 +20,13 @@ async def test_receipt__fee_for_data_on_l1__included_in_the_cost(l1_fee, cost):
         assert receipt is not None
         assert receipt.cost == cost
         await client.close()
+
+
+async def test_wei_per_gas__fees_of_the_op_stack__are_planned_for():
+    prices = []
+    for added in (0, 10**14):
+        async with serving(Provider(tip=10**9, l1_fee=added, operator_fee=3 * added)) as urls:
+            client = ChainClient(*urls, chain_id=LOCAL_CHAIN_ID)
+            prices.append(await wei_per_gas(client))
+            await client.close()
+    assert (prices[1] - prices[0]) * 100_000 == 2 * 4 * 10**14

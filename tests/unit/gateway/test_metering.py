@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from rackstream.domain.payments.tokenizer import count_tokens
-from rackstream.errors import UpstreamFault
+from rackstream.errors import UpstreamFault, UpstreamUnavailable
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens, Meter, Prompt
 from tests.support.model_servers import DIALECTS, Dialect, End, Play, stream_data
@@ -224,3 +224,19 @@ def test_total__stream_stopped_after_a_report_of_cached_input__counts_it():
 
     assert not meter.is_complete
     assert meter.total() == Usage(20, 2, cached=16)
+
+
+@pytest.mark.parametrize(("texts", "charged"), [((), Usage(0, 0)), (("one two",), Usage(5, 2))])
+def test_take_event__the_server_aborts__fails_and_charges_what_was_delivered(texts, charged):
+    meter = meter_of(count_tokens)
+    for text in texts:
+        meter.take_event(event(text))
+    with pytest.raises(UpstreamUnavailable, match="aborted"):
+        meter.take_event({"choices": [{"delta": {"content": " lost"}, "finish_reason": "abort"}]})
+    assert (meter.is_complete, meter.total()) == (False, charged)
+
+
+def test_take_answer__the_server_aborted__fails():
+    shape = {"choices": [{"text": "half", "finish_reason": "abort"}], "usage": usage(10, 1)}
+    with pytest.raises(UpstreamUnavailable, match="aborted"):
+        meter_of(None).take_answer(json.dumps(shape).encode())

@@ -272,6 +272,12 @@ def test_whole__reasoning_text_and_calls__is_a_valid_response():
     }
 
 
+def test_whole__reasoning_tokens_as_sglang_reports_them__are_shown():
+    whole = WHOLE | {"usage": {"prompt_tokens": 20, "completion_tokens": 10, "reasoning_tokens": 4}}
+    written = json.loads(ResponseWriter(asked(), ID, 1).whole(json.dumps(whole).encode(), USAGE))
+    assert written["usage"]["output_tokens_details"] == {"reasoning_tokens": 4}
+
+
 def test_stream__reasoning_text_and_calls__ends_with_the_whole_response():
     request = asked(stream=True, tools=[WEATHER])
     events = events_of(streamed(request, CHUNKS))

@@ -33,11 +33,11 @@ _RESETS: Final = frozenset({1, 2, 4, 6, 7})
 """NVML's recovery actions: reset, reboot, drain and reset, reset of the bus, reboot of the system.
 """
 
-_RESET_XIDS: Final = frozenset({46, 62, 109, 110, 136, 143, 149, 150, 151, 155, 156, 158})
+_RESET_XIDS: Final = frozenset({46, 62, 109, 110, 136, 143, 150, 151, 155, 156, 158})
 """Errors that the rules do not list, although NVIDIA's Xid catalogue demands a reset or a restart.
-The agent reports them as `RESET_NEEDED`. For 149, the catalogue does so for most subcodes."""
+The agent reports them as `RESET_NEEDED`."""
 
-_NVLINK_XIDS: Final = frozenset({144, 145, 146})
+_NVLINK_XIDS: Final = frozenset({144, 145, 146, 149})
 """Errors of NVLink 5 that are fatal with some subcodes, which no source shows. The driver's
 recovery action decides; without it, they count."""
 

@@ -41,11 +41,13 @@ _OFFICES: Final = {
 
 @dataclass(frozen=True, eq=False)
 class Payers:
-    """A cluster's income at a block. `related` has its officers, and all declared accounts."""
+    """A cluster's income at a block. `measured` has the final hours of `days`. `related` has the
+    cluster's officers, and all declared accounts."""
 
     reading: BlockReader
     income: IncomeSources
     days: Sequence[Day]
+    measured: Mapping[Epoch, ClusterFigures]
     offices: Mapping[str, list[Address]]
     related: frozenset[Address]
 
@@ -103,7 +105,7 @@ class PayerReader:
         hours = await CrossChecks(platform).metered(cluster_id, measured, at)
         days = income_days(first, now, hours, unrelated_payments(payments, relations, officers))
         related = frozenset(officers).union(relation.account for relation in relations)
-        return Payers(reading, income, days, offices, related)
+        return Payers(reading, income, days, measured, offices, related)
 
     async def _issuer(self, cluster_id: ClusterId, at: int) -> dict[str, list[Address]]:
         issuer = await self._platform.registry.read("issuerOf", cluster_id, block=at)

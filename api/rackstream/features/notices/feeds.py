@@ -22,6 +22,10 @@ if it has fetched the notice by then, and some calendars fetch once a day or a w
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
 """These stay on their own day. Other notices without a deadline move along with today."""
 
+_ENTRIES_KEPT: Final = 100_000
+_served_at: Final[dict[UUID, int]] = {}
+"""When this process first served each entry whose start the chain does not say."""
+
 _LINE_OCTETS: Final = 75
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})
 
@@ -46,12 +50,18 @@ class Feed:
         SubElement(feed, "link", rel="self", href=f"{self.origin}{self.path}/notices.atom")
         for notice in self.notices:
             entry = SubElement(feed, "entry")
-            updated = min(notice.since or self.now - self.now % SECONDS_A_DAY, self.now)
+            updated = min(notice.since or self._first_served(notice), self.now)
             _add(entry, id=uuid5(self.id, notice.id).urn, title=notice.title)
             _add(entry, updated=_time(updated).isoformat(), content=self._content(notice))
             SubElement(entry, "link", href=self.origin + notice.action.path)
             SubElement(entry, "category", term=notice.weight.name.lower())
         return bytes(tostring(feed, encoding="utf-8", xml_declaration=True))
+
+    def _first_served(self, notice: Notice) -> int:
+        key = uuid5(self.id, notice.id + self._content(notice))
+        if key not in _served_at and len(_served_at) >= _ENTRIES_KEPT:
+            del _served_at[next(iter(_served_at))]
+        return _served_at.setdefault(key, self.now)
 
     def calendar(self) -> bytes:
         name = self.title.translate(_ESCAPES)
@@ -72,10 +82,14 @@ class Feed:
         yield from ("BEGIN:VEVENT", f"UID:{uuid5(self.id, notice.id)}")
         yield f"DTSTAMP:{_time(self.now):%Y%m%dT%H%M%SZ}"
         if notice.deadline:
-            yield f"DTSTART:{_time(notice.deadline):%Y%m%dT%H%M%SZ}"
+            end = notice.deadline
+            yield f"DTSTART:{_time(end):%Y%m%dT%H%M%SZ}"
         else:
-            day = notice.since if notice.kind in _PAST else None
-            yield f"DTSTART;VALUE=DATE:{_time(day or self.now):%Y%m%d}"
+            day = (notice.since if notice.kind in _PAST else None) or self.now
+            end = day - day % SECONDS_A_DAY + SECONDS_A_DAY
+            yield f"DTSTART;VALUE=DATE:{_time(day):%Y%m%d}"
+        # Calendars move an event only if this has grown. Events move only to later times.
+        yield f"SEQUENCE:{min(-(-end // 60), 2**31 - 1)}"
         yield from (f"SUMMARY:{title}", f"DESCRIPTION:{self._content(notice).translate(_ESCAPES)}")
         yield from (f"URL:{self.origin}{notice.action.path}", "TRANSP:TRANSPARENT")
         for trigger in _triggers(notice):

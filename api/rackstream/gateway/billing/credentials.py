@@ -67,9 +67,10 @@ def _own_signature(token: ReceiptsToken) -> bytes:
 
 
 def credential(headers: Mapping[str, str]) -> str:
-    """The key or token in `x-api-key`, or else in `Authorization`; empty without one."""
-    given = headers.get("x-api-key")
+    """The key or token in `x-api-key` or in `Authorization`; empty without one. Anthropic's clients
+    can send both headers, so a value of ours precedes one of another service."""
     authorization = headers.get("authorization", "")
-    if not given and authorization[: len(_BEARER)].lower() == _BEARER:
-        given = authorization[len(_BEARER) :].strip()
-    return given or ""
+    is_bearer = authorization[: len(_BEARER)].lower() == _BEARER
+    given = headers.get("x-api-key", ""), authorization[len(_BEARER) :].strip() if is_bearer else ""
+    ours = (text for text in given if text.startswith((api_key.PREFIX, receipts_token.PREFIX)))
+    return next(ours, given[0] or given[1])

@@ -23,7 +23,7 @@ _QUESTIONS: Final[Mapping[Endpoint, tuple[str, object]]] = {
     Endpoint.EMBEDDINGS: ("input", "A rack"),
 }
 
-_PAYMENTS: Final = (PAYMENT_SIGNATURE_HEADER, "authorization", "x-api-key")
+_PAYMENTS: Final = (PAYMENT_SIGNATURE_HEADER, "x-payment", "authorization", "x-api-key")
 
 
 def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:

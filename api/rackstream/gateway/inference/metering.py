@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from rackstream.errors import UpstreamFault
+from rackstream.errors import UpstreamFault, UpstreamUnavailable
 from rackstream.gateway.inference.answers import (
     Usage,
     begun_calls,
@@ -181,12 +181,13 @@ class Meter:
         """Whether the model has produced any output."""
 
     def take_answer(self, body: bytes) -> None:
-        """Add a whole answer. Raises UpstreamFault if it is not JSON or reports no usage."""
+        """Add a whole answer. Raises UpstreamFault if it is not JSON or reports no usage, or
+        UpstreamUnavailable if it was aborted."""
         answer = parse_answer(body)
+        choices = self._take_choices(answer)
         usage = reported_usage(answer)
         if usage is None:
             raise UpstreamFault("the answer reports no usage")
-        choices = self._take_choices(answer)
         self._is_whole = True
         if not covers_first_answer_only(answer):
             self._report(usage, choices)
@@ -207,7 +208,8 @@ class Meter:
         self._prompt_tokens, self._total = max(tokens, self._counted_prompt()), None
 
     def take_event(self, event: Mapping[str, Any]) -> None:
-        """Add one event of a stream. Raises UpstreamFault if its usage is malformed."""
+        """Add one event of a stream. Raises UpstreamFault if its usage is malformed, or
+        UpstreamUnavailable if it aborts the answer."""
         choices = self._take_choices(event)
         usage = reported_usage(event)
         if usage is None:
@@ -222,9 +224,11 @@ class Meter:
         self._total = None
         found: list[_Choice] = []
         choices = answer.get("choices")
-        for shape in choices if isinstance(choices, list) else ():
-            if not isinstance(shape, Mapping):
-                continue
+        shapes = [c for c in choices if isinstance(c, Mapping)] if isinstance(choices, list) else []
+        # vLLM and SGLang end an answer so when they stop, with status 200 and without an error.
+        if any(shape.get("finish_reason") == "abort" for shape in shapes):
+            raise UpstreamUnavailable("the model's server aborted the answer")
+        for shape in shapes:
             index = shape.get("index")
             choice = self._choice(index if type(index) is int else 0)
             texts = output_texts(shape)

@@ -82,6 +82,7 @@ _REASONS: Final = {
     "amount exceeds balance": INSUFFICIENT,
     "invalid signature": "invalid_exact_evm_payload_signature",
 }
+_NOT_SENT: Final = "unexpected_settle_error"
 _FAILED_SIMULATION: Final = "invalid_exact_evm_transaction_simulation_failed"
 
 
@@ -155,6 +156,18 @@ class ExactScheme:
         await self._require_creditable(signed.authorization)
         await self._require_signature(signed)
         await self._require_settleable(signed)
+        await self._require_affordable_gas()
+
+    async def _require_affordable_gas(self) -> None:
+        """Otherwise the payment would wait, and be settled long after its request has failed."""
+        fee, limit = (await self.client.block()).base_fee, self.batch_settler.sender.max_fee_per_gas
+        if fee > limit:
+            raise PaymentRefused(
+                _NOT_SENT,
+                "gas costs more than this gateway pays, so it takes no x402 payments for now",
+                value=fee,
+                limit=limit,
+            )
 
     def _require_terms(self, accepted: Offer, offer: Offer) -> None:
         for name, got, wanted in (
@@ -429,8 +442,9 @@ class ExactScheme:
         return await self.batch_settler.outcome(authorization, seconds)
 
     def response_for(self, known: AcceptedPayment) -> PaymentResponse:
-        """The state of a payment as the payer gets it."""
-        reason = known.reason if known.state is PaymentState.FAILED else PENDING
+        """The state of a payment as the payer gets it. In x402, a pending payment has a hash."""
+        waiting = _NOT_SENT if known.tx_hash is None else PENDING
+        reason = known.reason if known.state is PaymentState.FAILED else waiting
         return PaymentResponse(
             success=known.state.is_paid,
             network=self.network,

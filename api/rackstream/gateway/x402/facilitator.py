@@ -16,7 +16,7 @@ from fastapi.responses import JSONResponse
 
 from rackstream.domain.payments.x402 import X402_VERSION, Offer, Payment, PaymentResponse
 from rackstream.domain.signing.codec import parse_json, parse_object
-from rackstream.errors import InvalidInput, PaymentRefused
+from rackstream.errors import InvalidInput, PaymentRefused, Unavailable
 from rackstream.gateway.x402.exact_scheme import EXACT_SCHEME, SETTLE_SECONDS, ExactScheme
 from rackstream.service.web.openapi import problems, read_body
 from rackstream.service.web.rate_limit import mark_unpaid
@@ -73,7 +73,10 @@ class Facilitator:
             return PaymentResponse(
                 False, exact.network, error_reason=reason, error_message=refusal.message
             ).to_json()
-        return (await exact.response(known)).to_json()
+        response = await exact.response(known)
+        if not (known.state.is_final or response.transaction):
+            raise Unavailable("the payment waits for its transaction: repeat this request")
+        return response.to_json()
 
     def _parse(self, body: bytes) -> tuple[Payment, Offer]:
         fields = parse_object(parse_json(body, "body"), "body")

@@ -10,7 +10,7 @@ from rackstream.chain.client import ChainClient
 _WEI: Final = 10**18
 _USD6: Final = 10**6
 
-_EXAMPLE: Final = shake_128(b"").digest(1_000)
+EXAMPLE: Final = shake_128(b"").digest(1_000)
 """Random bytes, which compress as badly as signatures."""
 
 
@@ -34,13 +34,11 @@ class GasCost:
         """Read the prices of gas and of data on L1. Raises Unavailable or ChainError."""
         if self._coin_usd:
             self._wei_per_gas = await gas_price(self._client)
-            self._wei_per_example = await self._client.l1_fee(_EXAMPLE)
+            self._wei_per_example = await self._client.l1_fee(EXAMPLE)
 
     def usd6(self, gas: int, data_bytes: int) -> int:
         """The cost in 10⁻⁶ dollars, rounded up. `data_bytes` of a signed transaction are paid for
         on chains of the OP stack.
         """
-        wei_by_example = (
-            gas * self._wei_per_gas * len(_EXAMPLE) + data_bytes * self._wei_per_example
-        )
-        return -(-wei_by_example * self._coin_usd * _USD6 // (_WEI * len(_EXAMPLE)))
+        wei_by_example = gas * self._wei_per_gas * len(EXAMPLE) + data_bytes * self._wei_per_example
+        return -(-wei_by_example * self._coin_usd * _USD6 // (_WEI * len(EXAMPLE)))

@@ -260,3 +260,25 @@ def test_calendar__long_text_with_separators__is_folded_and_read_back():
     (event,) = icalendar.Calendar.from_ical(written).walk("VEVENT")
     assert event["DESCRIPTION"] == f"{text}\nVote: http://pages/x"
     assert event["DTSTART"].dt.isoformat() == "2027-01-15"
+
+
+def test_calendar__a_deadline_moves_or_passes__the_event_gets_a_higher_sequence():
+    feed_id, now, events = uuid4(), 1_800_000_000, []
+    for deadline in (now - 1_200, now - 600, None):
+        notice = Notice(Kind.AUCTION, Weight.ALERT, 1, "", Action("Bid", "/x", ""), deadline)
+        written = Feed(feed_id, "Mine", "http://pages", "/", now, [notice]).calendar()
+        events += icalendar.Calendar.from_ical(written).walk("VEVENT")
+
+    assert len({event["UID"] for event in events}) == 1
+    assert events[0]["SEQUENCE"] < events[1]["SEQUENCE"] < events[2]["SEQUENCE"]
+
+
+def test_atom__days_pass__an_entry_is_updated_only_if_it_has_changed():
+    feed_id = uuid4()
+
+    def updated(day, text):
+        notice = Notice(Kind.SUSPENDED, Weight.WARNING, 1, text, Action("See", "/x", ""))
+        feed = Feed(feed_id, "Mine", "http://pages", "/", 1_800_000_000 + day * DAY, [notice])
+        return re.findall(rb"<updated>(.*?)<", feed.atom())[1]
+
+    assert updated(0, "old") == updated(2, "old") < updated(2, "new")

@@ -171,6 +171,7 @@ def _usage(usage: Usage, claimed: Mapping[str, Any]) -> Fields:
     """The charged usage, with the details that the server reports."""
     details = claimed.get("completion_tokens_details")
     count = details.get("reasoning_tokens") if isinstance(details, dict) else None
+    count = count or claimed.get("reasoning_tokens")  # SGLang has it here.
     reasoning = count if type(count) is int and count > 0 else 0
     return {
         "input_tokens": usage.input,
