@@ -36,6 +36,11 @@ def is_total(cell: str) -> bool:
     return cell.strip(" :").casefold() in _TOTALS
 
 
+def header_of(start: Sequence[str], columns: Sequence[Column]) -> Header:
+    """The header of a table that begins with these lines. It may lack columns."""
+    return Header.of(json_names(start), columns) if is_json(start) else Header.find(start, columns)
+
+
 class Rows:
     """Iterates once over (row number, cells of `columns`); `columns` has at least two entries.
 
@@ -55,12 +60,11 @@ class Rows:
         rest = iter(lines)
         start = list(islice(rest, HEADER_ROWS))
         wanted = with_layout(columns, layout)
+        self._header = header_of(start, wanted)
         if is_json(start):
-            self._header = Header.of(json_names(start), wanted)
             mark = layout.decimal_mark or "."
             self._records = json_rows(chain(start, rest), self._header.names, mark)
         else:
-            self._header = Header.find(start, wanted)
             self._records = self._csv_rows(chain(start[self._header.last_row :], rest))
         self._header.require_complete(layout)
         found = [self._header.places[column] for column in wanted]

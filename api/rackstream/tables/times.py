@@ -338,8 +338,8 @@ def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout)
         text = text.strip()
         if re.fullmatch(r"\d{8}", text):
             text = f"{text[:4]}-{text[4:6]}-{text[6:]}"
-        if re.fullmatch(r"\d{5}", text):
-            text += ".00000"  # A spreadsheet's number of the day.
+        if re.fullmatch(r"\d{5}(?:[.,]\d+)?", text):
+            text = f"{text[:5]}.00000"  # A spreadsheet's number of the day.
         elif ":" not in text and not re.fullmatch(r"[\d]+(?:[.,][\dE+]+)?", text):
             text += " 00:00"
         elif ":" in text:

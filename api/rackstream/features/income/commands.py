@@ -25,6 +25,8 @@ from rackstream.tables.options import layout_option
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from rackstream.features.income.statements.comparison import Comparison
+    from rackstream.features.income.statements.lines import Summary
     from rackstream.kit.cli.run import Run
     from rackstream.tables.layout import Layout
     from rackstream.types import Address
@@ -108,6 +110,27 @@ async def pay(run: Run, cluster_id: int, amount: int, kind: str, reference: byte
     show_default=True,
     help="Days that a row covers, up to its date, if it states no period.",
 )
+@click.option(
+    "--income",
+    "counted",
+    metavar="TEXT",
+    multiple=True,
+    help="Rows of this kind or status are income. Repeatable.",
+)
+@click.option(
+    "--not-income",
+    "skipped",
+    metavar="TEXT",
+    multiple=True,
+    help="Leave out rows that have a cell with this text. Repeatable.",
+)
+@click.option("--instalments", is_flag=True, help="Add up rows that have the same reference.")
+@click.option(
+    "--new",
+    metavar="REFERENCE",
+    multiple=True,
+    help="This line was not paid under another reference. Repeatable.",
+)
 @click.option("--top-up", is_flag=True, help="Pay the rest of lines that have grown.")
 @click.option(
     "--other-account",
@@ -121,40 +144,75 @@ async def import_statement(
     path: Path,
     machines: tuple[int, ...],
     days: int,
+    counted: tuple[str, ...],
+    skipped: tuple[str, ...],
+    instalments: bool,
+    new: tuple[str, ...],
     top_up: bool,
     other_account: bool,
     layout: Layout,
 ) -> None:
     """Pay a cluster what it earned elsewhere, each line of a statement once.
 
-    FILE is a table with date, amount and reference, or the output of `vastai show earnings --raw`.
-    Lines that any account has paid are left out.
+    FILE is an export of Stripe, PayPal, Xero or QuickBooks, the output of `vastai show earnings
+    --raw`, or any table with date, amount and reference. Lines that any account has paid are left
+    out.
     """
-    from rackstream.features.income.plans.imports import compare, plan_import, require_importer
+    from rackstream.errors import Conflict
+    from rackstream.features.income.plans.imports import plan_import, require_importer
     from rackstream.features.income.statement_file import read_statement
-    from rackstream.formatting import SECONDS_A_DAY, counted, price
+    from rackstream.features.income.statements.comparison import compare, read_payments
+    from rackstream.features.income.statements.table import Choices
+    from rackstream.formatting import SECONDS_A_DAY, price
 
     platform, today = run.platform, await run.platform.now() // SECONDS_A_DAY
-    lines, notes = read_statement(path, today, layout, machines, days)
-    nonce = await platform.client.nonce_of(run.address)
-    found = await compare(platform, cluster_id, lines, top_up=top_up)
-    for text in (*notes, *(f"warning: {text}" for text in found.changed)):
-        run.warn(text)
-    counts = f"{len(found.due):,} new, {found.paid:,} paid before, {len(found.changed):,} changed"
-    run.say(f"{counted(len(lines), 'line')}: {counts}", changed=found.changed, notes=notes)
+    verdicts = {text.strip().casefold(): text not in skipped for text in (*counted, *skipped)}
+    choices = Choices(days, verdicts, instalments)
+    lines, summary = read_statement(path, today, layout, machines, choices)
+
+    async def compared() -> Comparison:
+        payments = await read_payments(platform, cluster_id, lines)
+        return compare(lines, payments, summary.withdrawn, top_up=top_up, new=new)
 
     async def require_unpaid() -> None:
-        from rackstream.errors import Conflict
-
-        if (await compare(platform, cluster_id, lines, top_up=top_up)).due != found.due:
+        if (await compared()).due != found.due:
             raise Conflict("another account has just paid some of these lines: run this again")
 
+    nonce = await platform.client.nonce_of(run.address)
+    found = await compared()
+    _show_statement(run, len(lines), summary, found)
     if found.due and not other_account:
         await require_importer(platform, run.address, cluster_id)
     plan = await plan_import(platform, run.address, cluster_id, found.due, nonce)
     if await run.send(plan, recheck=require_unpaid):
         usd6 = sum(found.due.values())
         run.say(f"{price(usd6)} paid to cluster {cluster_id}", amountUsd6=usd6)
+
+
+def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
+    """Print how the file was read, and a sum that leads from its amounts to the payment."""
+    from rackstream.formatting import counted, price
+
+    notes = list(summary)
+    notes += [f"{own} was paid as {other!r}." for own, other in found.renamed.items()]
+    for text in (*notes, *(f"warning: {text}" for text in found.changed)):
+        run.warn(text)
+    left_out, due = dict(+summary.left_out), sum(found.due.values())
+    held = summary.total_usd6 - sum(left_out.values()) - found.paid_usd6 - due
+    parts = {
+        "in the file": summary.total_usd6,
+        **{f"less {reason}": usd6 for reason, usd6 in left_out.items()},
+        "less paid before": found.paid_usd6,
+        **({"less lines that have changed": held} if held else {}),
+        "to pay": due,
+    }
+    for name, usd6 in parts.items():
+        run.warn(f"{price(usd6):>16}  {name}")
+    run.report(format=summary.format, columns=summary.columns, inFileUsd6=summary.total_usd6)
+    reasons = [{"reason": reason, "amountUsd6": usd6} for reason, usd6 in left_out.items()]
+    run.report(leftOut=reasons, paidBeforeUsd6=found.paid_usd6, changedUsd6=held, toPayUsd6=due)
+    counts = f"{len(found.due):,} new, {found.paid:,} paid before, {len(found.changed):,} changed"
+    run.say(f"{counted(count, 'line')}: {counts}", changed=found.changed, notes=notes)
 
 
 @income.sends("distribute", signer="anybody")

@@ -107,3 +107,40 @@ def test_import__paid_by_another_while_it_asks__sends_nothing(imported, books, m
 
     assert (paid, chain.blocks.height) == (5, height + 1)
     assert "has just paid" in said
+
+
+def test_import__before_it_asks__shows_format_columns_and_sum(imported):
+    imported("2026-01-01,10,A\n")
+
+    _, said = imported("2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-4,B\n", "--dry-run")
+
+    assert "Columns: date='date', amount='amount', reference='reference'." in said
+    sums = "$40.00 in the file $4.00 less refunds $10.00 less paid before $26.00 to pay"
+    assert sums in " ".join(said.split())
+
+
+def test_import__a_refund_after_its_line_was_paid__is_reported_and_lowers_no_other(imported):
+    imported("2026-01-01,10,A\n")
+    later = "2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-10,A\n"
+
+    paid, said = imported(later)
+
+    assert paid == 30
+    assert "A has changed: $10.00 was paid, and the file leaves it out" in said
+    assert imported(later, "--top-up")[0] == 0
+
+
+def test_import__a_line_paid_under_a_free_text__is_found_from_its_export(
+    imported, terminal, operator, tmp_path
+):
+    imported("2026-11-30,24,Monthly rent\n")
+    path = tmp_path / "xero.csv"
+    path.write_text(
+        "ContactName,InvoiceNumber,Reference,InvoiceDate,Total,InvoiceAmountDue\n"
+        "A,INV-1,Monthly rent,30/11/2026,24,0\nB,INV-2,Monthly rent,30/11/2026,24,0\n"
+    )
+    line = f"income import 1 {path}"
+
+    assert "both match the payment of $24.00" in terminal.refused(line, operator)
+    assert terminal.json(f"{line} --new INV-2", operator)["amountUsd6"] == str(24 * USD)
+    assert terminal.json(line, operator)["toPayUsd6"] == "0"

@@ -1,11 +1,15 @@
 """Statements as people, spreadsheets and Vast.ai's tool save them."""
 
 import json
+import tracemalloc
 
 import pytest
 
 from rackstream.errors import InvalidInput
-from rackstream.features.income.statement_file import Line, describe_days, read_statement
+from rackstream.features.income.statement_file import read_statement
+from rackstream.features.income.statements.lines import Line, describe_days
+from rackstream.features.income.statements.table import Choices
+from rackstream.tables.layout import Layout
 
 USD, TODAY = 10**6, 20_830
 PLAIN = "date,amount,reference\n2027-01-05,1200.50,A-1\n2027-01-13,80,17\n"
@@ -14,9 +18,12 @@ LINES = [("A-1", "2027-01-05", 1_200_500_000), ("17", "2027-01-13", 80 * USD)]
 
 @pytest.fixture
 def read(tmp_path):
-    def read(text, encoding="utf-8", **options):
+    def read(text, encoding="utf-8", layout="", machines=(), **choices):
         (tmp_path / "file").write_text(text, encoding)
-        return read_statement(tmp_path / "file", TODAY, **options)
+        found = Layout.parse(layout), machines, Choices(**choices)
+        lines, summary = read_statement(tmp_path / "file", TODAY, *found)
+        assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
+        return lines, summary
 
     return read
 
@@ -39,6 +46,7 @@ def vast(days, machines):
     "text",
     [
         PLAIN,
+        "date,amount,reference\n46392.375,1200.50,A-1\n46400,80,17\n",
         PLAIN + "2027-01-13,80,17\nTotal,1360.50,\n",
         "Invoices\n\nInvoice No.;Date;Total\nA-1;05.01.2027;1.200,50 USD\n0017;13.01.2027;80,00\n",
         'Ref,Date,Amount (USD)\nA-1,1/5/2027,"$1,200.50"\n17.0,1/13/2027,$80\nB,1/14/2027,($5)\n',
@@ -94,13 +102,134 @@ def test_read_statement__a_workbook_formatted_in_euros__is_refused(tmp_path):
 
 
 def test_read_statement__one_machine_at_vast__has_its_days_until_before_yesterday(read):
-    lines, notes = read(vast({TODAY - 2: 3, TODAY - 1: 4, TODAY: 1}, {7: 8}), "utf-16")
+    lines, summary = read(vast({TODAY - 2: 3, TODAY - 1: 4, TODAY: 1}, {7: 8}), "utf-16")
     assert lines == [Line("vast.ai/7/20828", range(20_828, 20_829), 3 * USD, whole="vast.ai/20828")]
-    assert notes == ["Lines of today or yesterday, which can still change: 2."]
+    assert +summary.left_out == {"today and yesterday, which can still change": 5 * USD}
 
 
 def test_read_statement__machines_of_two_clusters__assigns_only_what_the_file_says(read):
-    with pytest.raises(InvalidInput, match="one file for each"):
+    with pytest.raises(InvalidInput, match="one file for each day"):
         read(vast({20_800: 3, 20_801: 4}, {1: 2, 2: 5}), machines=[1])
     (line,), _ = read(vast({20_800: 7}, {1: 2, 2: 5}), machines=[2])
     assert (line.reference, line.usd6) == ("vast.ai/2/20800", 5 * USD)
+
+
+def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(read):
+    with pytest.raises(InvalidInput, match="one file for each day"):
+        read(vast({20_800: 30, 20_801: 40}, {2: 5}), machines=[2])
+    (line,), _ = read(vast({20_800: 30}, {2: 5}), machines=[2])
+    assert (line.reference, line.usd6) == ("vast.ai/2/20800", 5 * USD)
+
+
+def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
+    document = json.loads(vast({20_800: 10, 20_801: 10, 20_802: 10}, {1: 30}))
+    entries = document["per_day"] + document["per_machine"]
+    for entry, usd in zip(entries, (1, -4, -12, -15), strict=True):
+        entry["sla_earn"] = usd
+    lines, summary = read(json.dumps(document))
+    assert [line.usd6 for line in lines] == [11 * USD, 6 * USD]
+    assert "exceed the earnings by $2.00" in summary.warnings[0]
+
+
+def table(header, *rows):
+    """A table with the usual three columns and `header`; each row has an amount and those cells."""
+    body = (f"2027-01-05,R-{number},{row}\n" for number, row in enumerate(rows))
+    return f"Date,Reference,{header}\n{''.join(body)}"
+
+
+@pytest.mark.parametrize(
+    ("text", "usd"),
+    [
+        (table("Amount,Credit Debit Indicator", "9,Credit", "70,Debit"), 9),
+        (table("Amount,Dr/Cr", "9,C", "70,D"), 9),
+        (table("Amount,Type", "9,Invoice", "70,Credit note", "-5,Transfer"), 9),
+        (table("Amount,Type", "4,Spot", "5,Reserved"), 9),
+        (table("Amount,Type", "4,Direct debit", "5,Wire transfer"), 9),
+        (table("Amount,Type", "4,Payout", "5,Payout"), 9),
+        (table("Amount,Amount Paid", "70,9", "70,"), 9),
+        (table("Amount,Balance Due", "70,61"), 9),
+        (table("Amount Paid,Balance Due", "9,61"), 9),
+        (table("Amount,Fee", "10,1"), 9),
+        (table("Gross,Fee,Amount", "10,1,9"), 9),
+        (table("Total,VAT", "12,3"), 9),
+        (table("Amount,Tax,Total", "9,3,12"), 9),
+        (table("Amount (cents)", "900"), 9),
+        (table("Amount,Status", "9,Cleared", "70,Sent"), 9),
+        (table("Amount,Card funding", "9,debit"), 9),
+        (table("Amount,Text", "70,Opening balance", "9,Rent"), 9),
+        (table("Amount,Text", "4,Rent", "5,Rent", "9,Total January"), 9),
+        (table("Amount,Name", "4.5,Acme", "4.5,Total Gas"), 9),
+        (table("Amount", "4", "5") + "2027-01-31,Total January,9\n", 9),
+        (table("Amount", "12", "70") + "2027-01-06,R-0,-3\n2027-01-07,R-1,-99\n", 9),
+        (table("Amount", "9") + "2027-01-05,r-0,9\n", 9),
+    ],
+)
+def test_read_statement__columns_and_rows_that_change_the_sum__are_used(read, text, usd):
+    assert sum(line.usd6 for line in read(text)[0]) == usd * USD
+
+
+API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
+
+
+@pytest.mark.parametrize(
+    ("text", "words", "options"),
+    [
+        (
+            table("Amount,Type", "9,Sale", "70,Owner deposit"),
+            "--not-income 'Owner deposit'",
+            {"verdicts": {"owner deposit": False}},
+        ),
+        (table("Amount,State", "9,ok", "70,Void"), "--not-income", {"verdicts": {"void": False}}),
+        (table("Amount,Paid", "9,yes", "70,no"), "--not-income 'no'", {"verdicts": {"no": False}}),
+        (table("Amount,Status", "9,Booked"), "--income 'Booked'", {"verdicts": {"booked": True}}),
+        (table("Amount,Ccy", "9,USD", "70,EUR"), "currency", {"verdicts": {"eur": False}}),
+        (table("Amount (QAR)", "9"), "'amount=#3 (USD)'", {"layout": "amount=#3 (USD)"}),
+        (table("Amount,Commission", "9,10%"), "add fee=- to", {"layout": "fee=-"}),
+        (API, "'amount=#2 (cents)'", {"layout": "amount=#2 (cents)"}),
+        (table("Amount", "4") + "2027-01-09,R-0,5\n", "--instalments", {"adds_instalments": True}),
+        (
+            table("Amount", "9") + "2027-01-31,Total 2026,70\n",
+            "looks like a total",
+            {"verdicts": {"total 2026": False}},
+        ),
+        (
+            "Date,Reference,Order No,Amount\n2027-01-05,Rent,1,4.5\n2027-01-05,Rent,2,4.5\n",
+            "'reference=Order No'",
+            {"layout": "reference=Order No"},
+        ),
+    ],
+)
+def test_read_statement__a_doubt__is_refused_until_an_option_settles_it(read, text, words, options):
+    with pytest.raises(InvalidInput) as refusal:
+        read(text)
+    assert words in str(refusal.value)
+    assert sum(line.usd6 for line in read(text, **options)[0]) == 9 * USD
+
+
+@pytest.mark.parametrize(
+    ("text", "layout", "words"),
+    [
+        (PLAIN.replace("2027-01-13", "2072-01-13"), "", "in the future, first in row 3"),
+        (table("Amount,Tax", "9,2"), "", "Column 'Tax' is not deducted"),
+        (table("Gross,Fee", "9,2"), "amount=Gross", "Column 'Fee' is not deducted"),
+        (table("Amount", "9", "-2"), "", "Row 3 takes back $2.00, but names no line"),
+    ],
+)
+def test_read_statement__a_risk_in_a_file_that_may_be_right__is_a_warning(
+    read, text, layout, words
+):
+    lines, summary = read(text, layout=layout)
+    assert lines[0].usd6 >= 9 * USD
+    assert words in " ".join(summary.warnings)
+
+
+def test_read_statement__long_notes__are_not_kept(tmp_path):
+    path = tmp_path / "file"
+    path.write_text(table("Amount,Note", *[f"9,{'x' * 20_000}"] * 1_000))
+    tracemalloc.start()
+    try:
+        lines, _ = read_statement(path, TODAY)
+        assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 2
+    finally:
+        tracemalloc.stop()
+    assert len(lines) == 1_000

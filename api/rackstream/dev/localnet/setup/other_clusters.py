@@ -28,7 +28,7 @@ from rackstream.features.clusters.offering_terms import (
 from rackstream.features.clusters.outlook import Forecast
 from rackstream.features.clusters.plans import add_related_party
 from rackstream.features.income.plans.imports import plan_import
-from rackstream.features.income.statement_file import Line
+from rackstream.features.income.statements.lines import Line
 from rackstream.features.offerings import plans as offerings
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.recordings.files import load_trace

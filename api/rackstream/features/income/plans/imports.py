@@ -1,4 +1,4 @@
-"""Plans the payment of a statement's lines. The chain alone says which of them are paid.
+"""Plans the payment of a statement's lines.
 
 The contract accepts a reference twice. Two imports at the same moment pay a line once all the same:
 one account imports for a cluster, and each of its payments is bound to a nonce.
@@ -6,66 +6,18 @@ one account imports for a cluster, and each of its payments is bound to a nonce.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
-from rackstream.domain.revenue.outside_income import line_id, pack_line, unpack_line
+from rackstream.domain.revenue.outside_income import pack_line
 from rackstream.errors import Conflict
-from rackstream.features.income.statement_file import Line, describe_days
+from rackstream.features.income.statements.lines import Line, describe_days
 from rackstream.features.platform.reader import members_of
 from rackstream.formatting import counted, price
 from rackstream.types import Address
-
-
-@dataclass
-class Comparison:
-    """A statement against the chain: what is due for each line, the number of lines that are paid,
-    and a sentence for each line that has changed since."""
-
-    due: dict[Line, int] = field(default_factory=dict)
-    paid: int = 0
-    changed: list[str] = field(default_factory=list)
-
-
-async def compare(
-    platform: Platform, cluster_id: int, lines: Sequence[Line], *, top_up: bool = False
-) -> Comparison:
-    """Find the payments of all accounts. With `top_up`, a line that has grown is due the rest."""
-    await platform.cluster(cluster_id)
-    amounts: Counter[bytes] = Counter()
-    days: dict[bytes, range] = {}
-    async for event in platform.waterfall.newest_first(
-        ["IncomeReceived"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
-    ):
-        if unpacked := unpack_line(event.fields["ref"]):
-            key, days[unpacked[0]] = unpacked
-        else:
-            # `income pay --ref` writes the text itself.
-            key = line_id(event.fields["ref"].rstrip(b"\0").decode(errors="replace"))
-        amounts[key] += event.fields["amountUsd6"]
-    result = Comparison()
-    for line in lines:
-        references = (line.reference, *line.parts, *([line.whole] if line.whole else []))
-        paid = sum(amounts[line_id(reference)] for reference in references)
-        paid_days = days.get(line_id(line.reference), line.days)
-        is_included = line.whole is not None and amounts[line_id(line.whole)] >= line.usd6
-        if is_included or (paid, paid_days) == (line.usd6, line.days):
-            result.paid += 1
-        elif not paid or (top_up and paid < line.usd6):
-            result.due[line] = line.usd6 - paid
-        else:
-            result.changed.append(
-                f"{line.reference} has changed: {price(paid)} was paid for"
-                f" {describe_days(paid_days)}, and the file says {price(line.usd6)} for"
-                f" {describe_days(line.days)}."
-                + (" --top-up pays the difference." if paid < line.usd6 else "")
-            )
-    return result
 
 
 async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
@@ -89,7 +41,7 @@ async def plan_import(
     due: dict[Line, int],
     nonce: int | None = None,
 ) -> Plan:
-    """One payment for each line. `nonce` is the sender's next one, read before `compare`.
+    """One payment for each line. `nonce` is the sender's next one, read before the payments.
 
     Raises InsufficientFunds.
     """

@@ -1,0 +1,1 @@
+"""Reads statements of income from outside."""

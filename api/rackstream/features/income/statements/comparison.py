@@ -1,0 +1,150 @@
+"""Finds the lines of a statement that are paid. The chain alone says so, by a reference's hash.
+
+A line may have been paid under another reference: in another letter case, from another export, or
+from the column that release 0.4.0 chose. It is then not paid again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from unicodedata import normalize
+
+from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.outside_income import line_id, unpack_line
+from rackstream.errors import Conflict
+from rackstream.features.income.statements.lines import Line, describe_days
+from rackstream.formatting import SECONDS_A_DAY, price
+
+
+@dataclass
+class Paid:
+    """The payments with one reference. `days` are the first one's, or None if it states none.
+    `on_day` is the day of the last one, if that was looked up."""
+
+    usd6: int = 0
+    days: range | None = None
+    on_day: int | None = None
+
+
+@dataclass
+class Comparison:
+    """A statement against the chain.
+
+    Attributes:
+        due: The amount to pay for each line.
+        paid: The number of lines that are paid as the file states them.
+        paid_usd6: The part of all lines that is paid.
+        changed: A sentence for each paid line that the file now states otherwise.
+        renamed: The reference under which a line was paid, where that is not its own.
+    """
+
+    due: dict[Line, int] = field(default_factory=dict)
+    paid: int = 0
+    paid_usd6: int = 0
+    changed: list[str] = field(default_factory=list)
+    renamed: dict[str, str] = field(default_factory=dict)
+
+
+async def read_payments(
+    platform: Platform, cluster_id: int, lines: Sequence[Line]
+) -> dict[bytes, Paid]:
+    """The payments of all accounts to a cluster, by `line_id`."""
+    await platform.cluster(cluster_id)
+    dated = {line_id(alias) for line in lines for alias in line.aliases if alias != line.reference}
+    payments: dict[bytes, Paid] = {}
+    async for event in platform.waterfall.newest_first(
+        ["IncomeReceived"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
+    ):
+        # `income pay --ref` writes the text itself.
+        text = event.fields["ref"].rstrip(b"\0").decode(errors="replace")
+        key, days = unpack_line(event.fields["ref"]) or (line_id(text), None)
+        paid = payments.setdefault(key, Paid())
+        paid.usd6, paid.days = paid.usd6 + event.fields["amountUsd6"], days or paid.days
+        if key in dated and paid.on_day is None:
+            at = event.log.time or (await platform.client.block(event.log.block_number)).time
+            paid.on_day = at // SECONDS_A_DAY
+    return payments
+
+
+def compare(
+    lines: Sequence[Line],
+    payments: Mapping[bytes, Paid],
+    withdrawn: Mapping[str, str],
+    *,
+    top_up: bool = False,
+    new: Collection[str] = (),
+) -> Comparison:
+    """With `top_up`, a line that has grown is due the rest. The lines `new` were paid under no
+    other reference. Raises Conflict if several lines match one payment."""
+
+    def of(reference: str) -> Paid:
+        return payments.get(line_id(reference), Paid())
+
+    result = Comparison(renamed=_renamed(lines, payments, new))
+    for line in lines:
+        reference = result.renamed.get(line.reference, line.reference)
+        whole = of(line.whole).usd6 if line.whole else 0
+        paid = whole + sum(of(one).usd6 for one in (reference, *line.parts))
+        paid_days = of(reference).days or line.days
+        may_be_new = reference != line.reference and paid_days != line.days
+        result.paid_usd6 += min(paid, line.usd6)
+        if whole >= line.usd6 or (paid, paid_days) == (line.usd6, line.days):
+            result.paid += 1
+        elif not paid or (top_up and paid < line.usd6 and not may_be_new):
+            # The rest goes under the same reference, where the next import finds both payments.
+            result.due[replace(line, reference=reference)] = line.usd6 - paid
+        else:
+            remedy = " --top-up pays the difference." if paid < line.usd6 else ""
+            if may_be_new:
+                remedy = f" If {reference!r} was another line, add --new {line.reference!r}."
+            result.changed.append(
+                f"{line.reference} has changed: {price(paid)} was paid for"
+                f" {describe_days(paid_days)}, and the file says {price(line.usd6)} for"
+                f" {describe_days(line.days)}.{remedy}"
+            )
+    taken = set(result.renamed.values())
+    result.changed += [
+        f"{reference} has changed: {price(usd6)} was paid, and the file leaves it out ({reason})."
+        " Nothing can be taken back."
+        for reference, reason in withdrawn.items()
+        if reference and reference not in taken and (usd6 := of(reference).usd6)
+    ]
+    return result
+
+
+def _renamed(
+    lines: Sequence[Line], payments: Mapping[bytes, Paid], new: Collection[str]
+) -> dict[str, str]:
+    """For lines that are unpaid under their own reference, another one that has a payment."""
+    own = {line.reference for line in lines}
+    matched: dict[str, str] = {}
+    for line in lines:
+        if line.reference in new or line_id(line.reference) in payments:
+            continue
+        for alias in (text for one in (line.reference, *line.aliases) for text in _spellings(one)):
+            paid = payments.get(line_id(alias))
+            if paid is None or alias in own or _was_paid_too_early(line, paid):
+                continue
+            if (other := matched.setdefault(alias, line.reference)) != line.reference:
+                raise Conflict(
+                    f"the lines {other!r} and {line.reference!r} both match the payment of"
+                    f" {price(paid.usd6)} that was made as {alias!r}. Name each line that it did"
+                    " not pay with --new",
+                    value=alias,
+                )
+            break
+    return {reference: alias for alias, reference in matched.items()}
+
+
+def _spellings(text: str) -> list[str]:
+    composed, decomposed = normalize("NFC", text), normalize("NFD", text)
+    return [text, text.upper(), text.lower(), text.title(), composed, decomposed]
+
+
+def _was_paid_too_early(line: Line, paid: Paid) -> bool:
+    """Whether the payment was for other days, and was made before the line's days began. A free
+    text such as "Rent" comes back every month."""
+    if paid.days is None or paid.on_day is None:
+        return False
+    return max(paid.on_day + 1, paid.days[-1]) < line.days.start

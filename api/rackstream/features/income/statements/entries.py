@@ -1,0 +1,168 @@
+"""Sorts the rows of a table into income, refunds and the rest.
+
+A known format says what each row is. In any other table, every cell that is not read is looked at
+too, and one that could change the sum stops the import.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from rackstream.errors import TableRefused
+from rackstream.features.income.statements.formats import (
+    ANY_TABLE,
+    DEBIT,
+    UNPAID,
+    Format,
+    Kind,
+    words,
+)
+from rackstream.tables.header import bad_cell, shown
+from rackstream.tables.numbers import plain_text
+from rackstream.tables.rows import Rows, is_total
+
+DOLLAR: Final = re.compile(r"US ?\$|USDC?|\$", re.IGNORECASE)
+_OTHER_CURRENCY: Final = re.compile(
+    r"[€£¥₹₩₽₿\udc80\udca3]|\b(?:A|AU|C|CA|HK|MX|NZ|R|S)\$|(?<![a-z])(?:EUR|EUROS?|GBP|CHF|JPY|CNY"
+    r"|CAD|AUD|NZD|SGD|HKD|INR|KRW|SEK|NOK|DKK|PLN|CZK|BRL|MXN|AED|ZAR|THB|TWD|ILS|BTC|ETH)"
+    r"(?![a-z])",
+    re.IGNORECASE,
+)
+_NEGATIVE: Final = re.compile(r"[-−(] ?([\d.].*?)\)?|([\d.,]+)-")
+_TOTAL: Final = re.compile(r"((sub|grand) ?)?totals?( .*)?|(summe|gesamt)( .*)?")
+_BALANCE: Final = re.compile(r"(opening|closing|beginning|ending) balance|balance \w+ forward")
+_WORD_CHARS: Final = 60
+"""Longer cells are free text."""
+
+
+@dataclass
+class Entry:
+    """A row. `cells` has its columns by key, and their amounts have neither sign nor currency.
+
+    Attributes:
+        reason: Why it is no income.
+        total_label: A cell that begins as the label of a total does.
+    """
+
+    row: int
+    cells: dict[str, str]
+    kind: Kind
+    reason: str
+    is_negative: bool
+    is_dollars: bool
+    total_label: str | None
+
+
+def require_dollars(text: str, place: str, row: int | None) -> None:
+    if found := _OTHER_CURRENCY.search(text):
+        raise TableRefused(
+            f"{place} names the currency {found[0]!r}: a cluster takes only US dollars",
+            row=row,
+            limit="USD",
+        )
+
+
+def undecided(column: str, text: str, row: int, doubt: str) -> TableRefused:
+    remedy = f"add --income {shown(text)} or --not-income {shown(text)}"
+    return bad_cell(column, text, row, f"{doubt}: {remedy}")
+
+
+def entries(
+    rows: Rows, keys: list[str], form: Format, verdicts: Mapping[str, bool]
+) -> Iterator[Entry]:
+    """The rows besides totals and remarks. `verdicts` are the user's: whether the rows that have a
+    cell with this text, in lower case, are income. Raises TableRefused."""
+    unread = rows.other_columns()
+    for row, values in rows:
+        cells = dict(zip(keys, map(plain_text, values), strict=True))
+        short = [plain_text(text) for text in rows.fields if len(text) <= _WORD_CHARS]
+        label = next((text for text in short if _TOTAL.fullmatch(words(text))), None)
+        missing = [key for key in ("date", "amount", "reference") if not cells[key]]
+        if (
+            is_total(cells["reference"])
+            or is_total(cells["date"])
+            or label == cells["date"]
+            or (missing and (label or rows.is_summary() or _is_heading(cells)))
+        ):
+            rows.left_out["Totals and remarks"] += 1
+            continue
+        is_dollars = not (DOLLAR.sub("", cells["currency"]) or _OTHER_CURRENCY.search(values[1]))
+        is_negative = bool(_NEGATIVE.fullmatch(DOLLAR.sub("", cells["amount"]).strip()))
+        kind, reason = _kind(cells, short, form, verdicts)
+        if kind is Kind.INCOME and is_negative:
+            kind, reason = Kind.ADJUSTMENT, "negative rows"
+        if kind is Kind.UNKNOWN and form is not ANY_TABLE:
+            raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
+        if kind is Kind.UNKNOWN and is_negative:
+            kind = Kind.OTHER
+        if kind in (Kind.INCOME, Kind.UNKNOWN):
+            _require_income(cells, missing, row)
+            others = {name: plain_text(rows.fields[index]) for index, name in unread.items()}
+            _check_unread(others, form is ANY_TABLE, "currency" in rows, verdicts, row)
+        for key in ("amount", "paid", "open", "refunded", "disputed", "fee", "tax"):
+            text = DOLLAR.sub("", cells[key]).strip()
+            cells[key] = (found[1] or found[2]) if (found := _NEGATIVE.fullmatch(text)) else text
+        yield Entry(row, cells, kind, reason, is_negative, is_dollars, label)
+
+
+def _is_heading(cells: Mapping[str, str]) -> bool:
+    """Reports put the name of a group of rows into their first column."""
+    return not (cells["amount"] or cells["reference"]) and not cells["date"][:4].isdigit()
+
+
+def _kind(
+    cells: Mapping[str, str], short: list[str], form: Format, verdicts: Mapping[str, bool]
+) -> tuple[Kind, str]:
+    """A row's kind, and the reason why it is no income."""
+    for text in short:
+        if verdicts.get(text.casefold()) is False or _BALANCE.fullmatch(words(text)):
+            return Kind.OTHER, f"rows with {shown(text)}"
+    kind, reason = Kind.INCOME, ""
+    for key, table in (("kind", form), ("direction", ANY_TABLE)):
+        if kind is Kind.INCOME and cells[key] and not verdicts.get(cells[key].casefold()):
+            kind, reason = table.kind_of(cells[key]), f"{key} {shown(cells[key])}"
+    status = cells["status"]
+    is_paid = (
+        not status or verdicts.get(status.casefold()) or re.fullmatch(form.paid, words(status))
+    )
+    # A refund counts from the moment it is ordered.
+    is_ordered = kind in (Kind.ADJUSTMENT, Kind.OUTGOING) and words(status) == "pending"
+    if not (is_paid or is_ordered or kind is Kind.OTHER):
+        return Kind.OTHER, f"status {shown(status)}"
+    return kind, reason
+
+
+def _require_income(cells: Mapping[str, str], missing: list[str], row: int) -> None:
+    if missing:
+        remedy = f"fill it in, or name another column with --layout {missing[0]}=NAME"
+        raise TableRefused(f"the row has no {missing[0]}: {remedy}", row=row)
+    if DOLLAR.sub("", cells["currency"]):
+        rule = "is not US dollars: --layout only=COLUMN=USD leaves other currencies out"
+        raise bad_cell("currency", cells["currency"], row, rule, "USD")
+    require_dollars(cells["amount"], "the amount", row)
+
+
+def _check_unread(
+    cells: Mapping[str, str],
+    is_unknown_format: bool,
+    has_currency: bool,
+    verdicts: Mapping[str, bool],
+    row: int,
+) -> None:
+    """Refuse a row of income if a cell that is not read contradicts that."""
+    for name, text in cells.items():
+        if not text or len(text) > _WORD_CHARS or verdicts.get(text.casefold()):
+            continue
+        column, said = words(name), words(text)
+        is_foreign = not has_currency and _OTHER_CURRENCY.fullmatch(text)
+        if is_foreign and not re.search("original|presentment|customer|local|name", column):
+            raise undecided(f"column {shown(name)}:", text, row, "may be the amount’s currency")
+        is_unpaid = re.fullmatch(f"{UNPAID}|{DEBIT}", said) and not re.search(
+            "card|method|funding|delivery|fulfil|shipping|email", column
+        )
+        is_denied = column in ("paid", "captured", "livemode") and said in ("false", "no", "n")
+        if is_unknown_format and (is_unpaid or is_denied):
+            raise undecided(f"column {shown(name)}:", text, row, "may mean that this is no income")

@@ -1,0 +1,254 @@
+"""The exports that the import knows, and the meaning of their rows.
+
+Headers and kinds follow the services' documentation and public parsers, not live accounts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from typing import Final
+from unicodedata import normalize
+
+from rackstream.tables.columns import Column, name_and_unit
+
+
+class Kind(Enum):
+    """OUTGOING is negative however it is written, ADJUSTMENT has its sign. Both are deducted from
+    the line that they name. OTHER changes no line. UNKNOWN stops the import."""
+
+    INCOME = auto()
+    OUTGOING = auto()
+    ADJUSTMENT = auto()
+    OTHER = auto()
+    UNKNOWN = auto()
+
+
+REFERENCES_OF_0_4: Final = (
+    "reference|ref|invoice|invoice number|invoice no|invoice id|id|transaction id"
+    "|balance transaction id|number|referenz"
+)
+"""Release 0.4.0 paid a row under the first of these columns. Never change them."""
+
+REQUIRED: Final = ("date", "amount", "reference")
+_NAMES: Final = {
+    "date": "date|invoice date|paid at|created date|created|day|datum|created utc",
+    "amount": "net|amount|amount usd|amount paid|total|usd|betrag",
+    "reference": REFERENCES_OF_0_4,
+    "from": "period start|from|start|start date",
+    "until": "period end|until|to|end|end date",
+    "currency": "currency|currency code|währung",
+    "status": "status",
+    "kind": "type|transaction type|kind|entry type|typ",
+    "direction": "credit debit indicator|credit/debit|debit/credit|cr/dr|dr/cr|direction",
+    "paid": "amount paid|paid amount|amount received",
+    "open": "open balance|balance due|amount remaining|outstanding",
+    "refunded": "amount refunded|refunded|refunded amount|refund amount",
+    "disputed": "disputed amount",
+    "fee": "fee|fees|processing fee|commission",
+    "tax": "tax|sales tax|vat|tax amount|tax total|total tax",
+    "origin": "",
+    "source": "",
+}
+"""The usual names of each column, the preferred one first. `origin` names the row that a refund
+belongs to, by its `reference` or its `source`."""
+
+PAID: Final = (
+    "paid|succeeded|completed?|settled|available|received|posted|cleared|success(ful)?|bezahlt"
+    "|abgeschlossen"
+)
+UNPAID: Final = (
+    "failed|pending|void(ed)?|draft|unpaid|overdue|cancell?ed|declined|denied|reversed|refunded"
+    "|deleted|uncollectible|uncaptured|disputed"
+)
+DEBIT: Final = "debit|dr|dbit|outgoing|withdrawal|expense|refund|chargeback|ausgabe|soll"
+
+_STRIPE_KINDS: Final = {
+    Kind.INCOME: "charge|payment",
+    Kind.ADJUSTMENT: r"refund( failure)?|payment (failure refund|refund|reversal)|adjustment"
+    r"|charge failure|partial capture reversal|dispute( reversal)?|((stripe( fx)?|tax) )?fee",
+    Kind.OTHER: r"(payout|topup|transfer|advance|issuing|reserve|climate order|inbound transfer).*"
+    r"|(risk|connect) reserved funds|payment network reserve .*|contribution|tax",
+}
+_PAYPAL_KINDS: Final = {
+    Kind.INCOME: "(general|website|mobile|subscription|express checkout|mass pay|direct credit card"
+    "|preapproved payment bill user) payment|allgemeine zahlung|handyzahlung|website zahlung"
+    "|paypal express zahlung|zahlung im einzugsverfahren mit zahlungsrechnung",
+    Kind.ADJUSTMENT: "payment (refund|reversal|fee)|chargeback( fee| reversal)?|fee reversal"
+    "|(dispute|partner) fee|rckzahlung|konfliktgebhr",
+    Kind.OTHER: r".*\b(hold|release|withdrawal|deposit|authorization|conversion)\b.*"
+    "|shopping cart item|(invoice|request) (sent|received)|warenkorbartikel|rechnung gesendet"
+    "|.*(einbehaltung|abbuchung|gutschrift|autorisierung|hrungsumrechnung).*",
+}
+_QUICKBOOKS_KINDS: Final = {
+    Kind.OUTGOING: "credit memo|refund( receipt)?",
+    Kind.OTHER: "deposit|estimate|transfer|expense|check|bill( payment.*)?|vendor credit"
+    "|purchase order|journal entry",
+}
+
+
+@dataclass(frozen=True)
+class Format:
+    """A kind of table. Names are separated by "|". Patterns match a cell's `words`.
+
+    Attributes:
+        marks: A header with all these names is of this format.
+        names: The columns whose names differ from the usual ones; "" if it has none.
+        kinds: The first pattern that matches a row's kind counts.
+        paid: The statuses of rows whose money has arrived.
+    """
+
+    name: str
+    marks: str
+    names: Mapping[str, str] = field(default_factory=dict)
+    kinds: Mapping[Kind, str] = field(default_factory=dict)
+    paid: str = PAID
+    is_in_cents: bool = False
+    warning: str | None = None
+
+    @property
+    def columns(self) -> list[Column]:
+        names = {**_NAMES, **self.names}
+        return [
+            Column(key, _spellings(text), key in REQUIRED, shows_currency=key == "amount")
+            for key, text in names.items()
+        ]
+
+    def kind_of(self, text: str) -> Kind:
+        found = (kind for kind, pattern in self.kinds.items() if re.fullmatch(pattern, words(text)))
+        return next(found, Kind.UNKNOWN if self.kinds else Kind.INCOME)
+
+
+_NET: Final = {"fee": "", "paid": "", "refunded": ""}
+_STRIPE: Final = {"reference": "id", "from": "", "until": "", "kind": ""}
+_STRIPE_BALANCE: Final = {
+    **_NET,
+    "reference": "balance transaction id|id",
+    "kind": "reporting category|type",
+    "source": "source id|source",
+    "origin": "charge id|source id|source",
+}
+_STRIPE_PAYMENTS: Final = {
+    **_STRIPE,
+    "amount": "converted amount",
+    "currency": "converted currency",
+    "refunded": "converted amount refunded",
+    "tax": "",
+}
+_PAYPAL: Final = {
+    **_NET,
+    "amount": "net|netto",
+    "reference": "transaction id|transaktionscode",
+    "kind": "type|typ|description|beschreibung",
+    "tax": "sales tax|umsatzsteuer",
+    "origin": "reference txn id|zugehöriger transaktionscode",
+}
+_XERO: Final = {
+    "amount": "total",
+    "reference": "invoice number",
+    "paid": "invoice amount paid",
+    "open": "invoice amount due",
+    "tax": "tax total",
+}
+_QUICKBOOKS: Final = {"amount": "amount|total", "reference": "num"}
+
+ANY_TABLE: Final = Format(
+    "a table of no known service",
+    "",
+    kinds={
+        Kind.OTHER: "bill|expense|withdrawal|ausgabe",
+        Kind.OUTGOING: f"d|out|fees?|credit (note|memo)|{DEBIT}",
+        # The exceptions are ways in which customers pay.
+        Kind.UNKNOWN: "(?!(bank|wire|ach|sepa) transfer$|direct debit$|debit card$)"
+        r".*\b(transfer|deposit|payout|top ?up|loan|interest|adjustment|hold|release|reversal"
+        rf"|estimate|quote|owner|capital|purchase|{DEBIT})\b.*",
+        Kind.INCOME: ".*",
+    },
+)
+
+FORMATS: Final = (
+    Format("Stripe’s API", "object|net|fee", _STRIPE_BALANCE, _STRIPE_KINDS, is_in_cents=True),
+    Format("Stripe’s API", "object|amount refunded", _STRIPE, is_in_cents=True),
+    Format("Stripe’s balance report", "reporting category|net", _STRIPE_BALANCE, _STRIPE_KINDS),
+    Format(
+        "Stripe’s balance history", "type|source|net|available on", _STRIPE_BALANCE, _STRIPE_KINDS
+    ),
+    Format(
+        "Stripe’s payments",
+        "converted amount|converted amount refunded|converted currency",
+        _STRIPE_PAYMENTS,
+        paid="paid|succeeded|partially refunded",
+    ),
+    Format(
+        "Stripe’s payouts",
+        "arrival date|source type|destination",
+        _STRIPE,
+        warning="Payouts hold the money that Stripe’s other exports list. If you have imported one"
+        " of those, this file pays that money again.",
+    ),
+    Format(
+        "PayPal’s activity", "gross|net|transaction id|reference txn id", _PAYPAL, _PAYPAL_KINDS
+    ),
+    Format("PayPal’s activity", "brutto|netto|transaktionscode", _PAYPAL, _PAYPAL_KINDS),
+    Format(
+        "Xero’s invoices",
+        "contact name|invoice number|invoice amount due",
+        _XERO,
+        {
+            Kind.INCOME: "sales invoice|accrec",
+            Kind.OUTGOING: "sales credit note|accreccredit",
+            Kind.OTHER: "bill.*|accpay.*",
+        },
+    ),
+    Format(
+        "QuickBooks’ invoices",
+        "num|open balance",
+        _QUICKBOOKS,
+        {
+            Kind.INCOME: "invoice|sales receipt",
+            **_QUICKBOOKS_KINDS,
+            Kind.OTHER: f"payment|{_QUICKBOOKS_KINDS[Kind.OTHER]}",
+        },
+    ),
+    # Without open balances, nothing says whether to count invoices or their payments.
+    Format(
+        "QuickBooks’ transactions",
+        "num|transaction type",
+        _QUICKBOOKS,
+        {Kind.INCOME: "sales receipt", **_QUICKBOOKS_KINDS},
+    ),
+    Format("Mercury’s transactions", "source account|bank description", paid="sent"),
+)
+
+
+def required_columns() -> list[Column]:
+    """Date, amount and reference by the names of all formats, which finds a file's header."""
+    columns = zip(*(one.columns[: len(REQUIRED)] for one in (ANY_TABLE, *FORMATS)), strict=True)
+    return [
+        replace(same[0], names=tuple(dict.fromkeys(name for one in same for name in one.names)))
+        for same in columns
+    ]
+
+
+def format_of(header: Sequence[str]) -> Format:
+    names = {name_and_unit(name)[0] for name in header}
+    for one in FORMATS:
+        if names.issuperset(name_and_unit(mark)[0] for mark in one.marks.split("|")):
+            return one
+    return ANY_TABLE
+
+
+def words(text: str) -> str:
+    """A cell in lower case, with single spaces, and without letters that are not ASCII."""
+    plain = normalize("NFC", text).encode("ascii", "ignore").decode()
+    return " ".join(re.findall("[a-z0-9]+", plain.lower()))
+
+
+def _spellings(names: str) -> tuple[str, ...]:
+    """Each name also as `table_lines` reads it from a file in Windows' code page, and with
+    accents apart from their letters."""
+    listed = [name for name in names.split("|") if name]
+    legacy = (name.encode("cp1252").decode(errors="surrogateescape") for name in listed)
+    return tuple(dict.fromkeys((*listed, *legacy, *(normalize("NFD", name) for name in listed))))

@@ -1,0 +1,113 @@
+"""Reads Vast.ai's earnings. The host's name and address in the file are never read."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from decimal import Decimal
+from math import floor
+from typing import Any, Final
+
+from rackstream.domain.revenue.outside_income import MAX_DAY
+from rackstream.errors import TableRefused
+from rackstream.features.income.statements.lines import Line, Summary, describe_days
+from rackstream.formatting import CENT, UNIT, price
+
+_MAX_CHARS: Final = 20_000_000
+_KEYS: Final = re.compile(r'"(?:per_day|per_machine|address1|gpu_earn|sday)"\s*:')
+_PARTS: Final = ("gpu_earn", "sto_earn", "bwu_earn", "bwd_earn")
+_COMMAND: Final = "`vastai show earnings --raw --start_date DAY --end_date DAY`"
+
+
+def is_vast(start: Sequence[str]) -> bool:
+    """Whether a file that begins with these lines has Vast.ai's earnings."""
+    return any(map(_KEYS.search, start))
+
+
+def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[Line], Summary]:
+    """The lines of the machines `own`, or of the file's only machine. Raises TableRefused."""
+    by_day, by_machine = _sums(text)
+    found, summary = _lines(by_day, by_machine, own), Summary("Vast.ai’s earnings")
+    others = sum(usd6 for machine, usd6 in by_machine.items() if own and machine not in own)
+    summary.left_out["other machines"] = max(others, 0)
+    lines = []
+    for line in found:
+        # Vast.ai can still revise yesterday.
+        if line.days.stop >= today:
+            summary.left_out["today and yesterday, which can still change"] += max(line.usd6, 0)
+        elif line.usd6 > 0:
+            lines.append(line)
+        else:
+            summary.withdrawn[line.reference] = "a penalty"
+            summary.warnings.append(
+                f"On {describe_days(line.days)}, penalties exceed the earnings by"
+                f" {price(-line.usd6)}. That is not deducted from other days."
+            )
+    summary.total_usd6 = sum(line.usd6 for line in lines) + summary.left_out.total()
+    return lines, summary
+
+
+def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
+    """The earnings by day and by machine."""
+    parts, size = [], 0
+    for part in text:
+        if (size := size + len(part)) > _MAX_CHARS:
+            raise TableRefused(f"more than {_MAX_CHARS:,} characters: save fewer days")
+        parts.append(part)
+    whole = "".join(parts)
+    try:
+        document, _ = json.JSONDecoder(parse_float=Decimal).raw_decode(whole, whole.index("{"))
+        by_day = _earnings(document["per_day"], "day")
+        by_machine = _earnings(document["per_machine"], "machine_id")
+    except (ValueError, ArithmeticError, LookupError, TypeError, RecursionError):
+        raise TableRefused(f"Vast.ai's earnings are damaged: save {_COMMAND} again") from None
+    if not all(day < MAX_DAY for day in by_day):
+        raise TableRefused("`day` is not a number of days since 1970", limit=MAX_DAY)
+    return by_day, by_machine
+
+
+def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[int]) -> list[Line]:
+    """The file has sums by day and sums by machine, but no day of one machine among several. Its
+    days are the whole host's, also if `--machine_id` has left other machines out."""
+    totals = sum(by_day.values()), sum(by_machine.values())
+    unlisted, slack = totals[0] - totals[1], CENT * (len(by_day) + len(by_machine))
+    single_days = f"Save one file for each day: {_COMMAND}"
+    if unlisted < -slack or (unlisted > slack and len(by_day) > 1):
+        raise TableRefused(
+            f"the days add up to {price(totals[0])}, the machines to {price(totals[1])}: the file"
+            f" does not say whose income the days are. {single_days}"
+        )
+    listed = ", ".join(map(str, by_machine))
+    if own and by_machine and not own & by_machine.keys():
+        raise TableRefused(f"--machine names none of the file's machines: {listed}")
+    if not own and len(by_machine) > 1:
+        raise TableRefused(f"the file has the machines {listed}: name the cluster's with --machine")
+
+    def line(machine: int, day: int, usd6: int) -> Line:
+        return Line(f"vast.ai/{machine}/{day}", range(day, day + 1), usd6, whole=f"vast.ai/{day}")
+
+    if len(by_machine) == 1 and unlisted <= slack:
+        return [line(min(by_machine), day, usd6) for day, usd6 in by_day.items()]
+    if len(by_day) == 1:
+        return [line(m, min(by_day), usd6) for m, usd6 in by_machine.items() if m in own or not own]
+    if by_machine.keys() - own:
+        raise TableRefused(
+            f"the days add up the machines {listed}, and not all are the cluster's. {single_days}"
+        )
+    return [
+        Line(f"vast.ai/{day}", range(day, day + 1), usd6, tuple(f"vast.ai/{m}/{day}" for m in own))
+        for day, usd6 in by_day.items()
+    ]
+
+
+def _earnings(entries: Sequence[Mapping[str, Any]], key: str) -> dict[int, int]:
+    """The entries that earned something, in 10⁻⁶ dollars, rounded down. Raises ValueError."""
+    sums = {}
+    for entry in entries:
+        # `sla_earn`, which is negative after a penalty, is in newer files only.
+        parts = {*_PARTS, *(name for name in entry if str(name).endswith("_earn"))}
+        sums[int(entry[key])] = floor(sum(Decimal(entry[name] or 0) for name in parts) * UNIT)
+    if len(sums) < len(entries) or min([0, *sums]) < 0:
+        raise ValueError(f"a {key} is repeated or negative")
+    return {number: usd6 for number, usd6 in sorted(sums.items()) if usd6}

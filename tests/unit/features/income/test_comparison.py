@@ -1,0 +1,50 @@
+"""A line that was paid under another reference, as by release 0.4.0, is not paid again."""
+
+import pytest
+
+from rackstream.domain.revenue.outside_income import line_id
+from rackstream.errors import Conflict
+from rackstream.features.income.statements.comparison import Paid, compare
+from rackstream.features.income.statements.lines import Line
+
+
+def line(reference, day=100, usd6=50, alias="Rent"):
+    return Line(reference, range(day, day + 1), usd6, aliases=(alias,))
+
+
+def due(lines, *references, **options):
+    """Each reference has been paid 50 for day 100, on day 110."""
+    payments = {line_id(text): Paid(50, range(100, 101), 110) for text in references}
+    found = compare(lines, payments, {}, **options)
+    return {one.reference: usd6 for one, usd6 in found.due.items()}
+
+
+@pytest.mark.parametrize("paid_as", ["iNv-9", "INV-9", "inv-9", "Inv-9", "Rent", "RENT", "rent"])
+def test_compare__paid_in_any_case_or_column__is_not_due(paid_as):
+    assert due([line("iNv-9")], paid_as) == {}
+
+
+def test_compare__the_other_spelling_is_another_line__is_due():
+    assert due([line("ab"), line("AB", 101)], "ab") == {"AB": 50}
+
+
+def test_compare__several_lines_match_one_payment__stops_until_the_new_ones_are_named():
+    lines = [line("A"), line("B")]
+    with pytest.raises(Conflict, match="'A' and 'B' both match the payment"):
+        due(lines, "Rent")
+    assert due(lines, "Rent", new=["B"]) == {"B": 50}
+    assert due(lines, "Rent", "B") == {}
+
+
+def test_compare__the_same_text_after_the_payment__is_a_new_line():
+    assert due([line("A"), line("B", 130)], "Rent") == {"B": 50}
+
+
+def test_compare__the_same_text_for_other_days_before_the_payment__is_not_even_topped_up():
+    payments = {line_id("Rent"): Paid(50, range(100, 101), 110)}
+    found = compare([line("A", 105, 80)], payments, {}, top_up=True)
+    assert (found.due, "add --new 'A'" in found.changed[0]) == ({}, True)
+
+
+def test_compare__a_top_up__goes_to_the_reference_that_was_paid():
+    assert due([line("A", usd6=80)], "Rent", top_up=True) == {"Rent": 30}

@@ -1,0 +1,85 @@
+"""The exports of known services. Headers follow public parsers, and all values are invented."""
+
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+
+from rackstream.errors import InvalidInput
+from rackstream.features.income.statement_file import read_statement
+
+EXPORTS, TODAY = Path(__file__).with_name("exports"), 20_830
+DOLLARS = {
+    "stripe-balance-history.csv": {"txn_1": "1356.2", "txn_2": "795"},
+    "stripe-balance-report.csv": {"txn_1": "1400", "txn_2": "567.3"},
+    "stripe-payments.csv": {"ch_1": "1356.2", "ch_2": "518.7"},
+    "stripe-api.jsonl": {"txn_1": "1400"},
+    "stripe-invoices.csv": {"in_1": "1000"},
+    "paypal-activity.csv": {"5AB00000CD0000001": "962", "5AB00000CD0000002": "400"},
+    "paypal-german.csv": {"7EF00000GH0000001": "1400"},
+    "xero-invoices.csv": {"INV-0201": "1000"},
+    "quickbooks-invoices.csv": {"2001": "1500", "2002": "400", "2004": "250"},
+    "mercury.csv": {"N-7": "1500"},
+}
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(name, old="", new="", encoding="utf-8"):
+        text = (EXPORTS / name).read_text("utf-8").replace(old, new)
+        (tmp_path / name).write_text(text, encoding)
+        return read_statement(tmp_path / name, TODAY)
+
+    return read
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252"])
+@pytest.mark.parametrize("name", DOLLARS)
+def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
+    read, name, encoding
+):
+    lines, summary = read(name, encoding=encoding)
+    assert {line.reference: str(Decimal(line.usd6) / 10**6) for line in lines} == DOLLARS[name]
+    assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "words"),
+    [
+        (
+            "stripe-balance-history.csv",
+            "topup",
+            "bonus",
+            "row 8: kind 'bonus' is unknown in Stripe",
+        ),
+        ("paypal-activity.csv", "Website Payment", "Gift", "add --income 'Gift' or --not-income"),
+        ("paypal-german.csv", "USD", "EUR", "'EUR' is not US dollars"),
+        ("quickbooks-invoices.csv", "Open balance", "Memo", "kind 'Invoice' is unknown"),
+    ],
+)
+def test_read_statement__an_unknown_kind_or_currency__stops(read, name, old, new, words):
+    with pytest.raises(InvalidInput, match=words):
+        read(name, old, new, "cp1252")
+
+
+@pytest.mark.parametrize(
+    ("name", "alias"),
+    [
+        ("paypal-activity.csv", "N-7"),
+        ("xero-invoices.csv", "GPUs"),
+        ("stripe-payments.csv", "in_1"),
+        ("stripe-balance-report.csv", "ch_1"),
+    ],
+)
+def test_read_statement__another_column_names_the_line__is_an_alias(read, name, alias):
+    assert alias in read(name)[0][0].aliases
+
+
+def test_read_statement__stripes_payouts__warns_of_paying_twice(tmp_path):
+    path = tmp_path / "payouts.csv"
+    path.write_text(
+        "id,Amount,Created (UTC),Currency,Arrival Date (UTC),Source Type,Destination,Status,Type\n"
+        "po_5,2000.00,2026-11-21 00:10,usd,2026-11-23 00:00,card,ba_5,paid,bank_account\n"
+    )
+    (line,), summary = read_statement(path, TODAY)
+    assert (line.usd6, "pays that money again" in summary.warnings[0]) == (2_000 * 10**6, True)
