@@ -416,15 +416,11 @@ async def test_get_openapi__complete__every_reference_resolves(known):
     assert all(entry["summary"] and entry["tags"] and entry["description"] for entry in operations)
 
 
-async def test_get_docs__in_a_browser__all_endpoints_and_no_external_files(known):
+async def test_get_docs__in_a_browser__needs_no_other_host(known):
     reporter = known.reporters[0]
     page = await known.get(reporter, "/docs")
-    document = (await known.get(reporter, "/openapi.json")).json()
-    assert page.headers["content-type"] == "text/html; charset=utf-8"
-    for path in document["paths"]:
-        assert f'<code class="path">{path}</code>' in page.text
-    assert "<script" not in page.text
-    assert "://" not in page.text.replace("http://www.w3.org", "")
+    assert "://" not in page.text
+    assert (await known.get(reporter, "/docs/static/swagger-ui-bundle.js")).is_success
     assert (await known.get(reporter, "/")).headers["location"] == "/docs"
 
 

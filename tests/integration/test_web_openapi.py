@@ -82,16 +82,31 @@ def _search(operation: APIOperation[Any, Any, Any, Any], mode: GenerationMode) -
     is_as_documented()
 
 
-def test_docs__of_the_api__show_every_path_with_an_answer(server):
+def test_docs__of_the_api__have_an_example_for_every_path(server):
     document = httpx.get(f"{server.url}/openapi.json").json()
-    page = httpx.get(f"{server.url}/docs")
 
-    assert page.headers["content-type"].startswith("text/html")
-    for path, operations in document["paths"].items():
-        assert f'<code class="path">{path}</code>' in page.text
+    for operations in document["paths"].values():
         for content in operations["get"]["responses"]["200"]["content"].values():
             assert content["example"]
-    assert "&quot;claimableUsd6&quot;: &quot;13605556&quot;" in page.text
+
+
+async def test_docs__in_a_browser_without_internet__send_a_request(server):
+    from playwright.async_api import async_playwright, expect
+
+    from tests.browser.conftest import chromium_path
+
+    async with async_playwright() as playwright:
+        browser = await playwright.chromium.launch(executable_path=chromium_path())
+        page, asked = await browser.new_page(), []
+        page.on("request", lambda request: asked.append(request.url))
+        await page.goto(f"{server.url}/docs")
+        await page.locator('[data-path="/v1/clusters"]').click()
+        await page.get_by_role("button", name="Execute").click()
+        answer = page.locator(".live-responses-table")
+        await expect(answer).to_contain_text('"clusterId": 1', timeout=60_000)
+        await browser.close()
+
+    assert all(url.startswith((server.url, "data:")) for url in asked)
 
 
 def test_commands__in_the_manual__return_answers(server):

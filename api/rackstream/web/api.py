@@ -68,5 +68,5 @@ class ApiPaths:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         path = scope.get("path", "")
-        is_api = path in ("/v1", "/docs", "/openapi.json") or path.startswith("/v1/")
+        is_api = path in ("/v1", "/docs", "/openapi.json") or path.startswith(("/v1/", "/docs/"))
         await (self._api if is_api else self._app)(scope, receive, send)

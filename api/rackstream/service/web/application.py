@@ -9,11 +9,11 @@ from functools import cache
 from typing import Any
 
 from fastapi import APIRouter, FastAPI
-from fastapi.responses import HTMLResponse, RedirectResponse
+from fastapi.responses import RedirectResponse
+from fastapi_offline import FastAPIOffline
 
 from rackstream.concurrency import cancel
 from rackstream.service.web import problems
-from rackstream.service.web.docs_page import render
 from rackstream.service.web.openapi import ProblemModel
 from rackstream.service.web.request_log import RequestLog
 
@@ -58,12 +58,12 @@ def make_app(
     for_openai_clients: bool = False,
     lifespan: Lifespan | None = None,
 ) -> FastAPI:
-    """Create an application.
+    """Create an application. Its `/docs` is a Swagger UI that loads nothing from other hosts.
 
     `definitions` are schemas for the documentation that no endpoint returns as a model.
     `for_openai_clients` adds OpenAI's error object to all errors.
     """
-    app = FastAPI(
+    app = FastAPIOffline(
         title=title,
         version="1",
         summary=summary,
@@ -71,7 +71,8 @@ def make_app(
         openapi_tags=[dict(tag) for tag in tags],
         license_info={"name": "MIT", "identifier": "MIT"},
         lifespan=lifespan,
-        docs_url=None,
+        static_url="/docs/static",
+        swagger_ui_parameters={"tryItOutEnabled": True, "validatorUrl": None},
         redoc_url=None,
         # An unknown path gives 404. A redirect would lead to the host in the request's Host header.
         redirect_slashes=False,
@@ -83,7 +84,7 @@ def make_app(
     problems.install(app, for_openai_clients=for_openai_clients)
     app.add_middleware(RequestLog)
     _add_definitions(app, definitions or {})
-    _add_docs(app)
+    app.add_api_route("/", lambda: RedirectResponse("/docs"), include_in_schema=False)
     return app
 
 
@@ -95,20 +96,6 @@ async def get_livez() -> dict[str, bool]:
 def add_routes(app: FastAPI, router: APIRouter) -> None:
     """Add routes without `include_router`, which analyses them again during the first request."""
     app.routes.extend(router.routes)
-
-
-def _add_docs(app: FastAPI) -> None:
-    """Add the documentation page. FastAPI's own pages load scripts from other hosts; see
-    `docs_page`.
-    """
-
-    @app.get("/docs", include_in_schema=False)
-    async def get_docs() -> HTMLResponse:
-        return HTMLResponse(render(app.openapi()))
-
-    @app.get("/", include_in_schema=False)
-    async def get_start() -> RedirectResponse:
-        return RedirectResponse("/docs")
 
 
 def _add_definitions(app: FastAPI, definitions: Mapping[str, Any]) -> None:
