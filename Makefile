@@ -104,19 +104,19 @@ gas: $(READY) ## Measure every operation's gas into tests/gas/ledger.json
 
 .PHONY: bench
 bench: $(READY) ## Measure speed (AREA=domain; all areas without it)
-	@$(BIN)/python -m pytest -q -s tests/bench/bench_$(or $(AREA),*).py $(ARGS)
+	@$(BIN)/python -m pytest -q -s --timeout 0 tests/bench/bench_$(or $(AREA),*).py $(ARGS)
 
 .PHONY: verify
 verify: $(READY) ## Search deeper than the tests do (KIND=fuzz, mutate, promises, prove or chaos; MINUTES=, MUTANTS=n or all, SEED=)
 	@case "$(KIND)" in \
 	fuzz) FOUNDRY_FUZZ_RUNS=5000 FOUNDRY_INVARIANT_RUNS=400 FOUNDRY_INVARIANT_DEPTH=500 forge test --summary && \
-		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest -m property $(ARGS) && \
+		HYPOTHESIS_PROFILE=deep $(BIN)/python -m pytest --timeout 0 -m property $(ARGS) && \
 		$(BIN)/python -m tests.fuzzing $(if $(MINUTES),--minutes $(MINUTES));; \
 	mutate) $(BIN)/python -m tests.mutation $(if $(MUTANTS),--mutants $(MUTANTS)) $(ARGS);; \
 	promises) $(BIN)/python -m tests.mutation.promises $(ARGS);; \
 	prove) $(BIN)/python -m tests.symbolic $(ARGS);; \
 	chaos) $(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(ARGS) && \
-		RACKSTREAM_GATEWAY_KILLS=100 $(BIN)/python -m pytest -q tests/integration/gateway/test_faults.py && \
+		RACKSTREAM_GATEWAY_KILLS=100 $(BIN)/python -m pytest -q --timeout 0 tests/integration/gateway/test_faults.py && \
 		RACKSTREAM_DRILL=whole $(BIN)/python -m pytest -q -s tests/chaos/test_drill.py;; \
 	*) echo "verify: KIND is '$(KIND)'; fuzz, mutate, promises, prove or chaos is needed" >&2; exit 2;; \
 	esac

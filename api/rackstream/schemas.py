@@ -1,6 +1,7 @@
 """The base class and field types of the JSON models of all APIs, and of `--json`.
 
-Amounts and shares are strings; hashes are hexadecimal with 0x; times are Unix seconds.
+Amounts and shares are integers in Python, and strings in JSON. Hashes are hexadecimal with 0x.
+Times are Unix seconds.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Annotated, Protocol, Self, get_args
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, WithJsonSchema
 from pydantic.alias_generators import to_camel
 
 from rackstream.domain.signing.codec import to_hex
@@ -18,7 +19,12 @@ Account = Annotated[
     str,
     Field(pattern="^0x[0-9a-fA-F]{40}$", examples=["0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"]),
 ]
-BigInteger = Annotated[str, Field(pattern="^[0-9]+$")]
+Digits = Annotated[str, Field(pattern="^[0-9]+$")]
+_AS_TEXT = PlainSerializer(str, return_type=str)
+BigInteger = Annotated[int, _AS_TEXT, WithJsonSchema({"type": "string", "pattern": "^[0-9]+$"})]
+SignedInteger = Annotated[
+    int, _AS_TEXT, WithJsonSchema({"type": "string", "pattern": "^-?[0-9]+$"})
+]
 Bps = Annotated[int, Field(ge=0, le=10_000)]
 
 

@@ -87,14 +87,9 @@ class Verb(click.Command):
         super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
 
     async def call(self, run: Run, **options: Any) -> None:
-        """Run it from an old spelling or the console. Missing options have their defaults."""
-        ctx = click.Context(self)
-        defaults = {
-            str(parameter.name): parameter.type_cast_value(ctx, parameter.get_default(ctx))
-            for parameter in self.own
-            if not parameter.required
-        }
-        defaults |= {str(part.name): () for part in self.own if part.multiple and not part.default}
+        """Run it from an old spelling or the library. Missing options have their defaults."""
+        optional = [parameter for parameter in self.own if not parameter.required]
+        defaults = click.Command(self.name, params=optional).make_context(self.name, []).params
         await self.action(run, **{**defaults, **options})
 
     def invoke(self, ctx: click.Context) -> None:

@@ -1,25 +1,64 @@
-"""Tables that never truncate: long amounts and addresses continue on the next line."""
+"""Tables that never truncate, and never break a number. Addresses continue on the next line."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from rich.console import Console
+from rich.console import Console, ConsoleOptions, RenderResult
 from rich.table import Table
 
 from rackstream.formatting import dollars, price
 
 PIPE_COLUMNS: Final = 132
 
+_LONGEST_WORD: Final = 22
+"""A longer word is an address or a hash, and may be broken."""
 
-def standard_output() -> Console:
+
+class _FittingTable(Table):
+    """Narrows its columns down to their longest words. If that is not enough, it prints each row as
+    a list of names and values."""
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        sizes = [
+            [console.measure(cell) for cell in (column.header, *column.cells)]
+            for column in self.columns
+        ]
+        narrowest = [min(max(size.minimum for size in column), _LONGEST_WORD) for column in sizes]
+        widths = [max(size.maximum for size in column) for column in sizes]
+        # Each column has a border and two spaces.
+        room = options.max_width - 3 * len(widths) - 1
+        if sum(narrowest) > room and len(widths) > 2:
+            yield self._as_lists()
+            return
+        while sum(widths) > max(room, sum(narrowest)):
+            widths[max(range(len(widths)), key=lambda n: widths[n] - narrowest[n])] -= 1
+        for column, width in zip(self.columns, widths, strict=True):
+            column.width = width
+        yield from super().__rich_console__(console, options)
+
+    def _as_lists(self) -> Table:
+        lists = table_of(str(self.title or ""), "", "")
+        lists.show_header, lists.caption = False, self.caption
+        for row in zip(*(column.cells for column in self.columns), strict=True):
+            for column, cell in zip(self.columns, row, strict=True):
+                if cell:
+                    lists.add_row(str(column.header).replace("\n", " "), cell)
+            lists.add_section()
+        return lists
+
+
+def standard_output(*, colour: bool = True) -> Console:
     """A console for standard output. Files and pipes, which have no width, get a fixed one."""
     terminal = Console()
-    return terminal if terminal.is_terminal else Console(width=PIPE_COLUMNS)
+    width = terminal.width if terminal.is_terminal else PIPE_COLUMNS
+    if not colour:
+        return Console(width=width, color_system=None, force_jupyter=False)
+    return terminal if terminal.is_terminal else Console(width=width)
 
 
 def table_of(title: str, *columns: str) -> Table:
-    table = Table(title=title, title_justify="left", header_style="bold")
+    table = _FittingTable(title=title, title_justify="left", header_style="bold")
     for column in columns:
         table.add_column(column, overflow="fold")
     return table

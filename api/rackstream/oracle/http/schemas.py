@@ -10,11 +10,11 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from rackstream.schemas import Account, BigInteger, Bps, Hash, Model
+from rackstream.schemas import Account, Bps, Digits, Hash, Model
 from rackstream.service.web.cluster_models import Meters, Specification
 
 Uint64 = Annotated[
-    Annotated[int, Field(ge=0, le=2**53 - 1)] | BigInteger,
+    Annotated[int, Field(ge=0, le=2**53 - 1)] | Digits,
     Field(description="A number up to 2^53 − 1, a string if greater.", examples=[7]),
 ]
 FiguresState = Annotated[
@@ -109,11 +109,11 @@ class QualityHour(Model):
     leaked_gpu_seconds: int | None = Field(
         description="Busy but not billable; null until the figures are final."
     )
-    paid_usd6: BigInteger = Field(
+    paid_usd6: Digits = Field(
         description="Paid by customers in 10⁻⁶ dollars, including the platform's fee and royalties."
     )
-    related_usd6: BigInteger = Field(description="Of that, paid by related parties.")
-    unknown_usd6: BigInteger = Field(
+    related_usd6: Digits = Field(description="Of that, paid by related parties.")
+    unknown_usd6: Digits = Field(
         description="Of that, paid through a contract, so that the payer is unknown."
     )
 
@@ -216,10 +216,10 @@ class ReportModel(Model):
     )
     root: Hash = Field(description="The report's id on chain: the Merkle root over its clusters.")
     figures: Figures
-    packed_figures: BigInteger = Field(
+    packed_figures: Digits = Field(
         description="The packed word of ClusterFigures.sol that is or will be counted."
     )
-    bound_figures: BigInteger | None = Field(
+    bound_figures: Digits | None = Field(
         description="The packed word in the report's Merkle tree, if it differs: the energy was"
         " reported too late, or a dispute was settled on other figures. The proofs use this word."
     )
@@ -297,7 +297,7 @@ class ClaimModel(Model):
     epoch: int
     round: int
     root: Hash
-    figures: list[BigInteger] = Field(description="Packed words of ClusterFigures.sol, ascending.")
+    figures: list[Digits] = Field(description="Packed words of ClusterFigures.sol, ascending.")
     signature: str
 
 
