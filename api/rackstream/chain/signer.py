@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import takewhile
 from typing import Any, Final
 
 from rackstream.chain.client import ChainClient
@@ -25,6 +27,7 @@ from rackstream.errors import (
     ContractReverted,
     KeyRefused,
     NodeRefused,
+    RackstreamError,
     Unavailable,
 )
 from rackstream.formatting import SECONDS_A_DAY, counted, price, utc
@@ -36,6 +39,9 @@ MINING_SECONDS: Final = 600
 
 _POLL_SECONDS: Final = 0.5
 _FIRST_SEARCH_BLOCKS: Final = 8_192
+
+_MAX_PENDING: Final = 16
+"""By default, geth and reth keep room for this many pending transactions of one account."""
 
 
 class NotMined(Unavailable):
@@ -72,17 +78,16 @@ class Signer:
             NotMined: It is still pending.
             Conflict: The step's nonce is used.
         """
+        return await self.wait(client, step, await self.submit(client, step))
+
+    async def submit(self, client: ChainClient, step: Step) -> bytes:
+        """The first half of `send`: hand the step to the node. Returns the transaction's hash."""
         refuse_well_known(self.address, client.chain_id)
         if step.nonce is not None and await client.nonce_of(self.address, "pending") > step.nonce:
             raise Conflict(f"{self.address} has sent another transaction meanwhile: run this again")
-        call = {"from": self.address, "data": to_hex(step.data)}
-        if step.to is not None:
-            call["to"] = step.to
-        if step.wei:
-            call["value"] = hex(step.wei)
         try:
-            gas_limit = with_margin(await client.estimate(call)) + step.spare_gas
-            tx_hash = await self._submit(client, step, gas_limit)
+            gas_limit = with_margin(await client.estimate(self._call(step))) + step.spare_gas
+            return await self._submit(client, step, gas_limit)
         except NodeRefused as refusal:
             if refusal_of(refusal.reason) is not Refusal.INSUFFICIENT_FUNDS and (
                 await client.balance_of(self.address)
@@ -93,6 +98,9 @@ class Signer:
                 " the chain’s coin (ETH on Ethereum and Base)",
                 value=self.address,
             ) from refusal
+
+    async def wait(self, client: ChainClient, step: Step, tx_hash: bytes) -> Receipt:
+        """The second half of `send`: wait until the step's transaction is mined."""
         receipt = await client.wait_for_receipt(tx_hash, MINING_SECONDS)
         if receipt is None:
             raise NotMined(
@@ -102,9 +110,17 @@ class Signer:
             )
         if not receipt.succeeded:
             # The state has changed since the estimate. The same call tells how.
-            await client.request("eth_call", [call, hex(receipt.block_number)])
+            await client.request("eth_call", [self._call(step), hex(receipt.block_number)])
             raise ChainError(f"transaction {to_hex(tx_hash)} failed", value=to_hex(tx_hash))
         return receipt
+
+    def _call(self, step: Step) -> dict[str, str]:
+        call = {"from": self.address, "data": to_hex(step.data)}
+        if step.to is not None:
+            call["to"] = step.to
+        if step.wei:
+            call["value"] = hex(step.wei)
+        return call
 
     def sign(self, typed_data: Mapping[str, Any]) -> Signature:
         """Sign a message in the format of `eth_signTypedData` (EIP-712). Raises KeyRefused."""
@@ -235,7 +251,8 @@ async def send_plan(
         if not current.is_independent:
             await simulate(platform, current.steps, signer.address)
         await observer.planned(current)
-        for step in current.steps:
+        together = list(takewhile(_is_concurrent, reversed(current.steps)))[::-1]
+        for step in current.steps[: len(current.steps) - len(together)]:
             try:
                 receipt = await _send_step(platform, step, signer, deployer or signer)
             except ContractReverted as revert:
@@ -245,6 +262,9 @@ async def send_plan(
             else:
                 sent.mined.append((step, receipt))
                 observer.mined(step, receipt)
+        async for step, receipt in _send_together(platform.client, together, signer):
+            sent.mined.append((step, receipt))
+            observer.mined(step, receipt)
         if failures:
             raise StepsFailed(failures, sent)
         if isinstance(plan, Plan) or not (current.later and current.steps):
@@ -291,6 +311,33 @@ async def describe_same_deposit(
             at = (await client.block(event.log.block_number)).time
             return f"You already deposited {price(usd6)} at {utc(at)}." if at > since else None
     return None
+
+
+def _is_concurrent(step: Step) -> bool:
+    """Nonces keep steps in order. An approval must be mined before later steps are estimated."""
+    return step.nonce is not None and not step.is_approval
+
+
+async def _send_together(
+    client: ChainClient, steps: Sequence[Step], signer: Signer
+) -> AsyncIterator[tuple[Step, Receipt]]:
+    """Send steps without waiting for each one's block, and yield them as they are mined. After a
+    failure, those that were sent before it are still yielded."""
+    waiting = deque(steps)
+    while waiting:
+        pending: list[tuple[Step, bytes]] = []
+        failure: RackstreamError | None = None
+        try:
+            while waiting and len(pending) < _MAX_PENDING:
+                pending.append((waiting[0], await signer.submit(client, waiting[0])))
+                waiting.popleft()
+        except RackstreamError as error:
+            # Nodes take only one pending transaction from some accounts (EIP-7702).
+            failure = None if pending and isinstance(error, NodeRefused) else error
+        for step, tx_hash in pending:
+            yield step, await signer.wait(client, step, tx_hash)
+        if failure is not None:
+            raise failure
 
 
 async def _send_step(platform: Platform, step: Step, signer: Signer, deployer: Signer) -> Receipt:

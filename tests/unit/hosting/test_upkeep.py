@@ -158,6 +158,8 @@ def test_status__nothing_runs__names_each_problem_with_its_remedy(file):
     assert done.exit_code == 1
     assert "rackstream serve" in remedies["keeper"]
     assert (remedies["backup"], remedies["node"]) == ("`rackstream backup`", None)
+    assert remedies["income"] is None
+    assert "The income cannot be checked" in done.output
 
 
 def test_rotate_logs__large_log__is_emptied_under_its_writer(path, monkeypatch):

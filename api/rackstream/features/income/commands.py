@@ -201,9 +201,9 @@ def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -
     held = summary.total_usd6 - sum(left_out.values()) - found.paid_usd6 - due
     parts = {
         "in the file": summary.total_usd6,
-        **{f"less {reason}": usd6 for reason, usd6 in left_out.items()},
-        "less paid before": found.paid_usd6,
-        **({"less lines that have changed": held} if held else {}),
+        **{f"left out: {reason}": usd6 for reason, usd6 in left_out.items()},
+        "paid before": found.paid_usd6,
+        **({"not paid, because the lines have changed": held} if held else {}),
         "to pay": due,
     }
     for name, usd6 in parts.items():

@@ -5,6 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from ape import chain
 
+from rackstream.chain.signer import Signer
+from rackstream.errors import NodeRefused
 from rackstream.kit.cli import run
 from tests.support.scenario import USD
 from tests.unit.features.income.test_statement_file import vast
@@ -115,7 +117,7 @@ def test_import__before_it_asks__shows_format_columns_and_sum(imported):
     _, said = imported("2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-4,B\n", "--dry-run")
 
     assert "Columns: date='date', amount='amount', reference='reference'." in said
-    sums = "$40.00 in the file $4.00 less refunds $10.00 less paid before $26.00 to pay"
+    sums = "$40.00 in the file $4.00 left out: refunds $10.00 paid before $26.00 to pay"
     assert sums in " ".join(said.split())
 
 
@@ -144,3 +146,37 @@ def test_import__a_line_paid_under_a_free_text__is_found_from_its_export(
     assert "both match the payment of $24.00" in terminal.refused(line, operator)
     assert terminal.json(f"{line} --new INV-2", operator)["amountUsd6"] == str(24 * USD)
     assert terminal.json(line, operator)["toPayUsd6"] == "0"
+
+
+@pytest.mark.parametrize(("max_pending", "blocks"), [(16, 3), (4, 10)])
+def test_import__40_lines__share_blocks_as_far_as_the_node_allows(
+    imported, books, operator, monkeypatch, max_pending, blocks
+):
+    """A block is mined only when the command waits for one."""
+    submit, wait, pending = Signer.submit, Signer.wait, []
+
+    async def limited(self, client, step):
+        if len(pending) == max_pending:
+            raise NodeRefused(
+                "eth_sendRawTransaction", -32000, "in-flight transaction limit reached"
+            )
+        pending.append(step)
+        return await submit(self, client, step)
+
+    async def mining(self, client, step, tx_hash):
+        if pending:
+            pending.clear()
+            await client.request("evm_mine", [])
+        return await wait(self, client, step, tx_hash)
+
+    books.scenario.system.stablecoin.approve(books.waterfall, 40 * USD, sender=operator)
+    monkeypatch.setattr(Signer, "submit", limited)
+    monkeypatch.setattr(Signer, "wait", mining)
+    height = chain.blocks.height
+    chain.provider.auto_mine = False
+    try:
+        paid, _ = imported("".join(f"2026-01-01,1,R-{number}\n" for number in range(40)))
+    finally:
+        chain.provider.auto_mine = True
+
+    assert (paid, chain.blocks.height) == (40, height + blocks)

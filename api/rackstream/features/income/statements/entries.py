@@ -93,7 +93,10 @@ def entries(
         is_negative = bool(_NEGATIVE.fullmatch(DOLLAR.sub("", cells["amount"]).strip()))
         kind, reason = _kind(cells, short, form, verdicts)
         if kind is Kind.INCOME and is_negative:
-            kind, reason = Kind.ADJUSTMENT, "negative rows"
+            kind, reason = (
+                Kind.ADJUSTMENT,
+                "negative rows" if form is ANY_TABLE else "payments made",
+            )
         if kind is Kind.UNKNOWN and form is not ANY_TABLE:
             raise undecided("kind", cells["kind"], row, f"is unknown in {form.name}")
         if kind is Kind.UNKNOWN and is_negative:

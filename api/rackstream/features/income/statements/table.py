@@ -42,6 +42,9 @@ _DEDUCTIONS: Final = {"refunded": "refunds", "disputed": "disputes", "fee": "fee
 _MONEY: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpaid|amount due)\b")
 """The names of columns that can lower an amount."""
 
+_REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IGNORECASE)
+"""The reasons of outgoing rows that may belong to a line, unlike a debit or a general fee."""
+
 
 @dataclass(frozen=True)
 class Choices:
@@ -327,9 +330,7 @@ class TableReader:
             if line is not None:
                 named.setdefault(_spelled(cells["reference"]), line)
                 taken[line] += usd6 if is_out else -usd6
-            elif is_out and re.search(
-                "negative|refund|ckzahl|charge|disput|credit", entry.reason, re.I
-            ):
+            elif is_out and usd6 and _REFUND.search(entry.reason):
                 self.summary.warnings.append(
                     f"Row {entry.row} takes back {price(usd6)}, but names no line of this file. It"
                     " is not deducted. If it belongs to an unpaid line, leave that line out with"
