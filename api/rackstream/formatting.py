@@ -46,6 +46,12 @@ def dollars(usd6: int, *, decimals: int = 2) -> str:
     return f"{sign}${whole:,}.{part:0{decimals}d}" if decimals else f"{sign}${whole:,}"
 
 
+def cents(usd6: int) -> str:
+    """A sum for people, rounded to the nearest cent. One below half a cent keeps its digits."""
+    rounded = (abs(usd6) + CENT // 2) // CENT * CENT
+    return dollars(rounded if usd6 > 0 else -rounded) if rounded else price(usd6)
+
+
 def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
     """The amounts in whole cents, as 10⁻⁶ dollars, so that they add up to their total rounded down.
 

@@ -47,10 +47,10 @@ ORIGIN: Final = "http://pages.localhost"
 SCREENSHOTS: Final = Path(__file__).resolve().parents[2] / "out" / "web"
 HOSTILE_NAME: Final = "<img src=//x.test onerror=a()>"
 AGREES: Final = """new MutationObserver(() => {
-  const more = document.querySelector('[data-state="confirming"] > .more');
-  more?.querySelector('input:not(:checked)')?.click();
-  more?.querySelector('.button').click();
-}).observe(document, { subtree: true, attributeFilter: ['data-state'] });"""
+  const review = document.querySelector('.review[open]');
+  review?.querySelector('input:not(:checked)')?.click();
+  review?.querySelector('.button').click();
+}).observe(document, { subtree: true, attributeFilter: ['open'] });"""
 
 DESKTOP: Final = {"width": 1280, "height": 900}
 PHONE: Final = {"width": 390, "height": 844}

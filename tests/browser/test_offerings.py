@@ -46,7 +46,7 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     page = await open_page("/cluster/1/offering")
     place = page.locator("#subscribe")
     await place.locator("input").fill("2000")
-    await place.locator("button").click()
+    await place.locator(".button").click()
     await expect(place.locator(".note")).to_have_text(
         "1,500 shares are left. Subscribe 1 to 1,500."
     )
@@ -67,6 +67,7 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
 
     raised.close()
     await page.goto(f"/portfolio/{holder.address}")
+    await page.click("#positions >> text=Manage")
     place = page.locator("#subscription1")
     await place.get_by_role("button", name="Refund $2,500.00").click()
     await expect(place.locator(".note")).to_contain_text("$2,500.00 was paid back")
@@ -99,13 +100,14 @@ async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(
     borrowing.lend(PRINCIPAL - 500 * USD)
     borrowing.scenario.give_usd(holder, 600 * USD)
     page = await open_page("/cluster/1/loans")
-    await page.fill("#lend input", "600")
-    await page.click("#lend button")
+    await page.fill("#lent", "600")
+    await page.click("#lend .button")
     await expect(page.locator("#lend .note")).to_contain_text("more than can be lent now, $500.00")
     assert not wallet.sent()
 
-    await page.fill("#lend input", "500")
-    await page.click("#lend button")
+    await page.click("#lend >> text=Max")
+    await expect(page.locator("#lent")).to_have_value("500")
+    await page.click("#lend .button")
     await expect(page.locator("#lend")).to_contain_text("No loan of this cluster takes money now.")
     await expect(page.locator("#lend .note")).to_contain_text("You lent $500.00.")
     assert borrowing.facility.balanceOf(holder) > 0

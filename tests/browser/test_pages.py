@@ -36,12 +36,16 @@ PATHS: Final = {
 
 
 async def faults(page: Page) -> list[str]:
-    """The accessibility rules that the page breaks, and where."""
+    """The accessibility rules that the page breaks in any of its tabs, and where."""
     if not await page.evaluate("'axe' in window"):
         await page.evaluate(AXE.read_text())
+    panes = page.locator(".pane")
+    await panes.evaluate_all("panes => panes.forEach(pane => pane.style.display = 'grid')")
     found = await page.evaluate(
         "axe.run({resultTypes: ['violations']}).then(run => run.violations)"
     )
+    assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    await panes.evaluate_all("panes => panes.forEach(pane => pane.style.display = '')")
     return [
         f"{one['id']}: {node['html']} {node['failureSummary']}"
         for one in found
@@ -77,7 +81,7 @@ async def test_portfolio__without_javascript__says_how_to_claim(open_page, marke
 
     await expect(page.locator(".hero")).to_contain_text("Claiming here needs JavaScript")
     await expect(page.locator("[data-sign=claim]").first).to_be_hidden()
-    await page.click("text=Claim without a browser wallet")
+    await page.click(".hero >> text=Claim without a browser wallet")
     await expect(page.locator(".otherwise code")).to_be_visible()
     # A share's name is text wherever it is shown.
     assert await page.locator(f"text={HOSTILE_NAME}").count() >= 3

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
+from ape import chain
 from playwright.async_api import expect
 
 from tests.browser.conftest import Market, keep_picture
@@ -37,19 +38,25 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, place,
 
     wallet.accounts = [place.ben.address]
     await page.fill("#buy-amount", "80 shares")
-    await page.click("#buy form button")
+    await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_have_text(
         "The buyer would hold 80 shares, less than the least holding of 100. 100 shares would pass."
     )
     assert len(wallet.sent()) == 2
     await page.fill("#buy-amount", "7,600")
-    await expect(page.locator("#buy output")).to_contain_text("buy 250 shares for $7,600.00")
-    await page.click("#buy form button")
+    await expect(page.locator("#buy output")).to_contain_text("get 250 shares for $7,600.00")
+    await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_have_text("You bought 250 shares for $7,600.00.")
     await expect(page.locator("#trades")).to_contain_text("$7,600.00")
 
+    await expect(page.locator("#position")).to_contain_text("Your 250 shares")
+    await expect(page.locator("#buy .balance")).to_contain_text("$42,400.00 in your wallet")
+
+    await page.click("#buy >> text=Sell")
+    await page.fill("#sell-amount", "all")
+    await expect(page.locator("#sell-amount")).to_have_value("250")
     await page.fill("#sell-amount", "50")
-    await page.click("#sell button")
+    await page.click("#sell form .button")
     # The result stays when the last offer is gone.
     await expect(page.locator("#sell")).to_contain_text("Nobody offers to buy")
     await expect(page.locator("#sell .note")).to_have_text("You sold 50 shares for $1,450.00.")
@@ -58,7 +65,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, place,
     await keep_picture(page, "traded-light")
 
     wallet.accounts = [place.ada.address]
-    await page.click("#buy td a")
+    await page.click("#buy-offers td a")
     await page.wait_for_url("**/portfolio/*/market")
     await page.get_by_label("Sell at $30.40").check()
     await page.click("#offers button")
@@ -75,17 +82,17 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
     await page.fill("#post [name=shares]", "400")
     await page.fill("#post [name=price]", "3.04")
     await page.click("#post form button")
-    await expect(page.locator("#post .warning").first).to_contain_text("89% below the best bid")
+    await expect(page.locator(".review .warning").first).to_contain_text("89% below the best bid")
     await check_looks(page, "review")
 
-    await page.get_by_role("button", name="Confirm").click()
-    await page.fill("#post [name=price]", "3.05")
-    await expect(page.locator("#post .note")).to_contain_text("You changed the form")
+    await page.click(".review .button")
+    await page.click(".review >> text=Cancel")
+    await expect(page.locator("#post .note")).to_have_text("Nothing was sent.")
     assert not wallet.sent()
 
     await page.click("#post form button")
-    await page.get_by_label("I have read the warnings").check()
-    await page.get_by_role("button", name="Confirm").click()
+    await page.get_by_label("I accept").check()
+    await page.click(".review .button")
     await expect(page.locator("#post .note")).to_contain_text("is posted")
 
 
@@ -96,20 +103,57 @@ async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(open_page,
     wallet.silent.add("eth_sendTransaction")
     page = await open_page("/cluster/1/market")
     await page.fill("#buy-amount", "3040")
-    await page.click("#buy form button")
+    await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_contain_text("Check this in your wallet")
 
     await page.reload()
 
     await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
-    await expect(page.locator("#buy form button")).to_have_attribute("aria-disabled", "true")
+    await expect(page.locator("#buy form .button")).to_have_attribute("aria-disabled", "true")
     (sent,) = wallet.sent()
     place.ben.transfer(sent["to"], 0, data=sent["data"])
     await expect(page.locator("#buy .note")).to_have_text("You bought 100 shares for $3,040.00.")
 
 
-async def test_terms__first_on_a_page__are_explained_also_after_a_renewal(open_page, place):
+async def test_buy__cancelled_in_the_wallet__frees_the_ticket(open_page, place, wallet):
+    place.post(place.ada)
+    place.approve_all(place.ben)
+    wallet.accounts = [place.ben.address]
+    wallet.relay = lambda _: f"0x{'5a' * 32}"
     page = await open_page("/cluster/1")
+    await page.fill("#buy-amount", "3040")
+    await page.click("#buy form .button")
+    await expect(page.locator("#buy .note")).to_contain_text("Sent.")
+    await page.reload()
+    await expect(page.locator("#buy .note")).to_contain_text("Do not repeat it")
+
+    chain.mine(3)
+    place.ben.transfer(place.ben, 0)
+    chain.mine(2)
+
+    await expect(page.locator("#buy .note")).to_contain_text("You cancelled it in your wallet")
+    wallet.relay = None
+    await page.fill("#buy-amount", "3040")
+    await page.click("#buy form .button")
+    await expect(page.locator("#buy .note")).to_have_text("You bought 100 shares for $3,040.00.")
+
+
+async def test_outcome__nonce_is_used_by_another_call__is_still_pending(server, place):
+    _, offer = place.post(place.ada)
+    path = f"/portfolio/{place.ben.address}"
+    start = (await server.get(f"{path}/newest-block")).json()
+    data = place.market.take.encode_input(offer, 100 * SHARE).to_0x_hex()
+    place.approve_all(place.ben)
+
+    call = {"to": place.market.address, "data": data, "sender": place.ben.address}
+    watch = {"since": start["block"], "nonce": start["nonce"]}
+    outcome = await server.get(f"{path}/transaction/0x{'5a' * 32}", params=call | watch)
+
+    assert outcome.json().keys() == {"since"}
+
+
+async def test_terms__first_on_a_page__are_explained_also_after_a_renewal(open_page, place):
+    page = await open_page("/cluster/1#details")
     term = page.locator("dfn", has_text="Power usage effectiveness")
     await expect(term).to_have_attribute("data-meaning", re.compile("cooling"))
 

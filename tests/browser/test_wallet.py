@@ -62,7 +62,7 @@ async def test_claim__figures_change_later__its_result_stays(open_page, market, 
 
 async def test_claim__one_cluster__leaves_the_other(open_page, market, holder, wallet):
     first, second = market.shares
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
 
     place = page.locator(".payouts li").nth(1)
     await place.locator("[data-sign=claim]").click()
@@ -74,7 +74,7 @@ async def test_claim__one_cluster__leaves_the_other(open_page, market, holder, w
 
 
 async def test_payee__another_address__gets_the_next_claim(open_page, market, holder, newcomer):
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
     place = page.locator(".payouts li").first
     await place.locator("summary").click()
     await place.locator("input").fill(newcomer.address)
@@ -172,6 +172,7 @@ async def test_connect__on_the_portfolio_page__shows_the_own_one_from_then_on(op
     await expect(page.locator(".account")).to_contain_text("$0.00, admitted")
     link = page.locator(".top nav").get_by_text("Portfolio")
     await expect(link).to_have_attribute("href", f"/portfolio/{holder.address.lower()}")
+    await page.click(".purse")
     await page.click("text=Disconnect")
     await expect(link).to_have_attribute("href", "/portfolio")
 
@@ -194,7 +195,7 @@ async def test_claim__wallet_of_somebody_else__pays_the_holder(
 
 async def test_payee__wallet_of_somebody_else__is_refused(open_page, holder, newcomer, wallet):
     wallet.accounts = [newcomer.address]
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
     place = page.locator(".payouts li").first
     await place.locator("summary").click()
     await place.locator("input").fill(newcomer.address)
@@ -244,7 +245,7 @@ async def test_claim__frozen_in_one_cluster__offers_and_pays_the_other(open_page
 async def test_claim__frozen_since_the_page_was_loaded__is_refused_before_signing(
     open_page, market, holder, wallet
 ):
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
     _freeze(market, holder)
     place = page.locator(".payouts li").first
     await place.locator("[data-sign=claim]").click()
@@ -257,7 +258,7 @@ async def test_claim__frozen_after_signing__says_the_contracts_reason(
     open_page, market, holder, wallet
 ):
     wallet.before_sending = lambda: _freeze(market, holder)
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
     place = page.locator(".payouts li").first
     await place.locator("[data-sign=claim]").click()
 
@@ -266,7 +267,7 @@ async def test_claim__frozen_after_signing__says_the_contracts_reason(
 
 
 async def test_share__shown_in_the_wallet__is_the_right_token(open_page, market, holder, wallet):
-    page = await open_page(f"/portfolio/{holder.address}")
+    page = await open_page(f"/portfolio/{holder.address}#more")
     place = page.locator(".payouts li").first
     await place.locator("[data-watch]").click()
 

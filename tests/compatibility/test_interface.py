@@ -12,6 +12,9 @@ from tests.support.forked import run_forked
 NAMES = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir())
 NEWEST = "399b190"
 
+CORRECTED = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
+"""That rent made the local system's cluster return 100 % a year. Saved runs keep their price."""
+
 BAD_SETTINGS = {
     "api.agent": ([], "RACKSTREAM_AGENT_SOURCE"),
     "api.client": (["balance"], "RACKSTREAM_CLIENT_GATEWAY"),
@@ -26,7 +29,12 @@ BAD_SETTINGS = {
 def test_interface__of_an_earlier_release__is_kept(interface):
     today = list(INTERFACES[interface]())
     assert released(NEWEST, interface)
-    found = {release: broken(released(release, interface), today) for release in NAMES}
+    found = {
+        release: [
+            one for one in broken(released(release, interface), today) if one not in CORRECTED
+        ]
+        for release in NAMES
+    }
     assert found == {release: [] for release in NAMES}
 
 

@@ -13,6 +13,7 @@ from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.browser.conftest import AGREES, DESKTOP, chromium_path, follow
+from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks
 from tests.e2e.conftest import ROOT
 
@@ -123,5 +124,7 @@ async def enforce_and_outbid(visit, platform):
     await visit.press("Bid", "You lead with $450,000.00")
     await expect(page.locator("#bids tbody tr")).to_have_count(2)
     await check_looks(page, "auction")
+    await visit.open(rival, "/")
+    await check_first_screen(page, "up-auction", 250, ".card >> text=Being auctioned", ".card .big")
     await visit.open(lender, "/cluster/1/auction")
     await visit.press("Withdraw my outbid money", f"$30,000.00 paid to {lender.address}")

@@ -7,10 +7,11 @@ from decimal import Decimal
 
 from playwright.async_api import Locator, async_playwright, expect
 
-from tests.browser.conftest import chromium_path, keep_picture
+from tests.browser.conftest import chromium_path
+from tests.browser.first_screen import check_first_screen, check_review
 from tests.browser.test_pages import check_looks
 
-MAX_CLICKS = 15
+MAX_CLICKS = 16
 PATIENCE_MS = 120_000
 
 
@@ -33,21 +34,24 @@ async def invest_ask_and_claim(url: str) -> None:
         page = await browser.new_page()
         page.set_default_timeout(PATIENCE_MS)
         page.on("pageerror", errors.append)
-        account, sign = page.locator(".account"), page.get_by_text("Sign with the test account")
+        account, sign = page.locator(".account"), page.locator(".review .button")
         await page.goto(url)
         assert await page.evaluate("window.ethereum") is None
 
+        await check_first_screen(page, "up", 250, ".card h2", ".card .big", ".card .button")
+
+        await click(page.locator(".purse"))
         await click(page.get_by_text("Give me test dollars"))
         await expect(account).to_contain_text("You got $10,000.00")
         await click(page.get_by_text("Admit me"))
         await expect(account).to_contain_text("$10,000.00, admitted")
 
-        await click(page.locator("a[href^='/cluster/1/market'][href$='#buy']").first)
+        await click(page.locator("a[href='/cluster/1#buy']"))
         await click(page.locator("#buy-amount"))
         await page.keyboard.type("5000 shares")
-        await click(page.locator("#buy form button"))
-        await expect(sign).to_be_visible()
-        await keep_picture(page, "test-account-light")
+        await click(page.locator("#buy form .button"))
+        await check_review(page, "up-review")
+        await click(page.get_by_label("I accept"))
         await click(sign)
         await expect(page.locator("#buy .note")).to_contain_text("You bought 5,000 shares")
 

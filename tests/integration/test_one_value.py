@@ -85,14 +85,13 @@ async def test_yield__older_than_30_days__counts_only_these(place, site):
     bps = last.holdersUsd6 * 365 * 10_000 // (30 * 1_900 * PRICE)
     assert int(measured["yieldBps"]) == bps
     after = bps - int(measured["writeOffBps"])
-    for path in ("/market", "/cluster/1", "/cluster/1/market"):
+    page = text_of((await site.get("/cluster/1")).text)
+    assert f"Before write-off {bps // 10 / 10:,}%" in page
+    assert f"{after // 10 / 10:,}% after write-off 30 days to" in page
+    for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
         html = (await site.get(path)).text
-        page = text_of(html)
-        assert f"Before write-off {bps // 10 / 10:,}%" in page
-        assert f"{after // 10 / 10:,}% after write-off 30 days to" in page
-        assert "$30.40" in page
-        assert "Test money." in page
-        assert "No third party has audited" in page
+        assert "$30.40" in text_of(html)
+        assert "Test money. Not audited." in text_of(html)
         assert HOSTILE_NAME not in html
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from rackstream.types import Address
 
@@ -43,6 +43,18 @@ class Step:
     """Makes it fail if the account has sent anything else since the plan was made."""
 
 
+Party = Literal["holders", "lenders"]
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """An order in a few words. `title` starts with its verb; `facts` are names with values."""
+
+    title: str
+    usd6: int
+    facts: Sequence[tuple[str, str]] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Plan:
     """Steps in the order in which they are sent. Without steps, nothing is left to do."""
@@ -66,6 +78,12 @@ class Plan:
 
     invests_in: Sequence[int] = ()
     """The clusters that the steps put money into. Their notices are shown with the terms."""
+
+    party: Party | None = None
+    """The group whose risks the signer takes on. Its protections are shown with the terms."""
+
+    summary: Summary | None = None
+    """A review leads with it, and moves the terms that are no warnings out of the way."""
 
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from rackstream.features.clusters.reader.blocks import BlockReader
     from rackstream.features.income.sources import PayerReader
     from rackstream.features.notices.notice import Notice
+    from rackstream.features.notices.protections import Protection
     from rackstream.features.trades.yields import PricedCluster
     from rackstream.kit.cli.run import Run
 
@@ -34,11 +35,13 @@ async def list_clusters(run: Run) -> None:
     found = await _for_investors(
         run, at, PayerReader(run.platform), *range(1, at.cluster_count + 1)
     )
-    readings = [priced.cluster.reading for priced, _ in found]
+    readings = [priced.cluster.reading for priced, *_ in found]
     document = plain(clusters_answer(at.block, at.cluster_count, 0, readings))
-    for listed, (priced, notices) in zip(document["clusters"], found, strict=True):
-        listed |= _fields(priced, notices)
-    rows = [(priced.cluster, marks(notices), price_cells(priced)) for priced, notices in found]
+    rows = []
+    for listed, (priced, notices, protections) in zip(document["clusters"], found, strict=True):
+        listed |= _fields(priced, notices, protections)
+        grave = [one.title for one in protections if one.standing == "warning"]
+        rows.append((priced.cluster, [*marks(notices), *grave], price_cells(priced)))
     run.show(
         document,
         tables.clusters_table(rows, await run.platform.now())
@@ -50,7 +53,7 @@ async def list_clusters(run: Run) -> None:
 @cluster.reads("view")
 @cluster_argument
 async def view_cluster(run: Run, cluster_id: int) -> None:
-    """Show a cluster's notices, specification, price and yield, its payers and its income."""
+    """Show a cluster's notices, protections, specification, price, yield, payers and income."""
     from rackstream.features.clusters.schemas import cluster_answer
     from rackstream.features.income import reader, schemas, tables
     from rackstream.features.income.sources import PayerReader
@@ -63,13 +66,15 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     at = await reader.newest_block(run.platform)
     reading, tranches = await at.waterfall(cluster_id)
     payers = PayerReader(run.platform)
-    ((priced, notices),) = await _for_investors(run, at, payers, cluster_id)
+    ((priced, notices, protections),) = await _for_investors(run, at, payers, cluster_id)
     found = await read_prospects(run.platform, at, payers, cluster_id)
     waterfall = schemas.waterfall_answer(at.block, reading, tranches)
     run.show(
         plain(cluster_answer(at.block, reading))
-        | {"waterfall": waterfall, "payers": payers_answer(found), **_fields(priced, notices)},
+        | {"waterfall": waterfall, "payers": payers_answer(found)}
+        | _fields(priced, notices, protections),
         *map(str, notices),
+        *(protection.term(cluster_id) for protection in protections),
         tables.facts_table(priced.cluster, price_cells(priced), await run.platform.now()),
         tables.waterfall_table(reading.income),
         payers_table(found),
@@ -78,24 +83,31 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
 
 async def _for_investors(
     run: Run, at: BlockReader, payers: PayerReader, *cluster_ids: int
-) -> list[tuple[PricedCluster, list[Notice]]]:
-    """The prices and notices of these clusters, by id."""
+) -> list[tuple[PricedCluster, list[Notice], list[Protection]]]:
+    """The prices, notices and protections of these clusters, by id."""
     from rackstream.features.notices.reader import NoticeReader
     from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.yields import read_prices
 
     clusters = list((await at.by_id(cluster_ids)).values())
     prices = await read_prices(TradeCache(run.platform), payers, None, at, clusters)
-    notices = await NoticeReader(run.platform, payers).of_clusters(at, cluster_ids)
-    return [(priced, notices[priced.cluster.reading.id]) for priced in prices]
+    reader = NoticeReader(run.platform, payers)
+    notices = await reader.of_clusters(at, cluster_ids)
+    return [
+        (priced, notices[cluster.id], await reader.protections(at, cluster.id))
+        for cluster, priced in zip(clusters, prices, strict=True)
+    ]
 
 
-def _fields(priced: PricedCluster, notices: list[Notice]) -> dict[str, Any]:
-    from rackstream.features.notices.schemas import listed_notices
+def _fields(
+    priced: PricedCluster, notices: list[Notice], protections: list[Protection]
+) -> dict[str, Any]:
+    from rackstream.features.notices.schemas import listed_notices, listed_protections
 
     return {
         "askUsd6": priced.quotes.ask_usd6,
         "bidUsd6": priced.quotes.bid_usd6,
         "yieldBps": priced.share_yield and priced.share_yield.bps,
         "notices": listed_notices(notices),
+        "protections": listed_protections(protections),
     }

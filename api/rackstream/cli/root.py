@@ -17,6 +17,7 @@ from rackstream.cli.spellings import OLD_SPELLINGS
 from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, Group
 
 if TYPE_CHECKING:
+    from rackstream.chain.plan import Party
     from rackstream.chain.platform import Platform
 
 
@@ -218,10 +219,12 @@ def rackstream(ctx: click.Context) -> None:
     ctx.meta[READ_NOTICES] = _read_notices
 
 
-async def _read_notices(platform: Platform, cluster_ids: Sequence[int]) -> list[str]:
+async def _read_notices(
+    platform: Platform, cluster_ids: Sequence[int], party: Party | None
+) -> list[str]:
     from rackstream.features.notices.reader import read_terms
 
-    return await read_terms(platform, cluster_ids)
+    return await read_terms(platform, cluster_ids, party)
 
 
 def _refuse(message: str) -> int:

@@ -57,7 +57,15 @@ from rackstream.kit.web.site import Site
 from rackstream.service.web.application import add_routes
 from rackstream.service.web.request_log import RequestLog
 from rackstream.types import LOCAL_CHAIN_ID
-from rackstream.web import cluster_pages, front_page, market_pages, outcomes, pages, trial_account
+from rackstream.web import (
+    cluster_pages,
+    front_page,
+    market_pages,
+    outcomes,
+    own_figures,
+    pages,
+    trial_account,
+)
 from rackstream.web.api import ApiPaths, create_api
 from rackstream.web.errors import crashed_page, failed_page, refused_page
 from rackstream.web.gpu_map import GpuMapReader
@@ -87,6 +95,7 @@ ROUTES: Final = (
     share_loans_routes,
     portfolios_routes,
     outcomes.routes,
+    own_figures.routes,
 )
 
 _STATIC: Final = Path(__file__).parent / "static"

@@ -32,19 +32,19 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/cluster/{cluster_id}")
 async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
-    """`hours` zooms the charts of the machine."""
+    """`hours` zooms the charts of the machine. A page that has sent a transaction asks for the
+    figures `since` its block."""
     zoom = next((one for one in ZOOMS if str(one) == hours), HOURS)
     site = site_of(request)
-    reading = await site.get(ChainReader).latest()
+    reading = await site.get(ChainReader).since(since_block(request))
     number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
-    priced, offering, notices, section, history, _ = await asyncio.gather(
+    priced, offering, notices, protections, section, history = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
         site.get(NoticeReader).of_cluster(reading, number),
+        site.get(NoticeReader).protections(reading, number),
         outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
-        # Prefetch the outlook's tranches, in the same batch of calls.
-        reading.waterfall(number),
     )
     found, reporters = priced.cluster.reading, site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
@@ -56,6 +56,7 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
         offering=offering,
         offered=offering and OfferingPage(offering, priced.cluster, reading.block.time),
         notices=notices,
+        protections=protections,
         section=section,
         prospectus=prospectus,
         forecast=section and section.found.forecast,
@@ -89,6 +90,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
         cluster=cluster,
         offering=offering,
         notices=await site.notices.of_clusters(reading, [number]),
+        protections=await site.get(NoticeReader).protections(reading, number),
         sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
         section=await outlook_section(request, reading, number),
         prospectus=await site.get(DocumentFolder).prospectus(number, found.terms.prospectus),

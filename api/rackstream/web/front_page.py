@@ -1,8 +1,7 @@
-"""The first page: what can be subscribed to or bought, what it returns, and what can go wrong."""
+"""The first page: each investment with its return and its risks."""
 
 from __future__ import annotations
 
-import asyncio
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
@@ -10,16 +9,13 @@ from typing import Any, Final
 from fastapi import Request, Response
 from starlette.exceptions import HTTPException
 
-from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.clusters.reader.figures import cluster_page
-from rackstream.features.notices.reader import NoticeReader
-from rackstream.features.offerings.messages import OfferingPage
-from rackstream.features.offerings.reader.offerings import OfferingCache, unless_broken
-from rackstream.features.offerings.terms import TermSheet
-from rackstream.features.outlooks.reader import OutlookReader
-from rackstream.features.trades.routes import priced_clusters
+from rackstream.chain.views import ClusterStatus
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.income.reader import total
+from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, parse_id, site_of
+from rackstream.web.cards import read_cards
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
 
 _OFFERINGS: Final = 3
@@ -40,36 +36,22 @@ async def _read(site: Site, reading: BlockReader, after: int) -> dict[str, Any]:
         raise HTTPException(HTTPStatus.NOT_FOUND)
     clusters = await reading.clusters(after, CLUSTERS_A_PAGE)
     last = after + len(clusters)
-    offerings = [] if after else await _open_offerings(site.get(OfferingCache), reading)
-    shown = [*range(after + 1, last + 1), *(page.reading.cluster_id for page, _ in offerings)]
-    outlooks = await asyncio.gather(
-        *(site.get(OutlookReader).find(reading, cluster.id) for cluster in clusters)
-    )
+    newest = [] if after else await _open_offerings(site.get(OfferingCache), reading, last)
+    cards = await read_cards(site, reading, [*clusters, *newest])
+    paid = [amount for card in cards if (amount := card.priced.cluster.paid)]
     return {
-        "outlooks": {found.cluster_id: found.outlook for found in outlooks if found},
-        "clusters": await priced_clusters(site, reading, clusters),
-        "offerings": offerings,
-        "notices": await site.get(NoticeReader).of_clusters(reading, shown),
+        "cards": cards,
+        "streamed": total(paid) if paid else None,
         "before": max(after - CLUSTERS_A_PAGE, 0) if after else None,
         "after": last if last < reading.cluster_count else None,
     }
 
 
 async def _open_offerings(
-    cache: OfferingCache, reading: BlockReader
-) -> list[tuple[OfferingPage, TermSheet]]:
-    """The newest ones that take subscriptions."""
-    block = reading.block
-    newest = (await cache.reader.offered(block.number, block.time))[::-1][:CLUSTERS_A_PAGE]
-    pages = [
-        OfferingPage(offering, await cluster_page(reading, offering.cluster_id), block.time)
-        for offering in await cache.offerings(reading, newest)
-    ]
-    shown = [page for page in pages if page.is_open][:_OFFERINGS]
-    sheets = await asyncio.gather(
-        *(
-            unless_broken(cache.term_sheet(reading.block, page.reading), page.reading.cluster_id)
-            for page in shown
-        )
-    )
-    return [(page, sheet) for page, sheet in zip(shown, sheets, strict=True) if sheet is not None]
+    cache: OfferingCache, reading: BlockReader, after: int
+) -> list[ClusterReading]:
+    """The newest clusters with an id above `after` that take subscriptions."""
+    offered = await cache.reader.offered(reading.block.number, reading.block.time)
+    newest = [cluster_id for cluster_id in offered[::-1] if cluster_id > after][:CLUSTERS_A_PAGE]
+    clusters = (await reading.by_id(newest)).values()
+    return [one for one in clusters if one.registered.status is ClusterStatus.FUNDING][-_OFFERINGS:]

@@ -19,9 +19,10 @@ from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.plans import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import TradeCache
-from rackstream.features.trades.routes import priced_cluster, priced_clusters
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
+from rackstream.types import ClusterId
+from rackstream.web.cards import read_cards
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
 
 TRADES: Final = 20
@@ -31,7 +32,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/market")
 async def get_market(request: Request, after: str = "0") -> Response:
-    """The clusters whose shares are on offer, GPUs to rent, and what GPUs cost."""
+    """The clusters whose shares are on offer or that borrow, GPUs to rent, and what GPUs cost."""
     site = site_of(request)
     values = await site.get(Overviews).values(site, _read_market, parse_id(after))
     return site.page("market.html", **values)
@@ -48,8 +49,13 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
     rentals = (await leases.leases(block)).open_offers(block.time)[:ROWS]
     renting = await reading.by_id(posted.offer.cluster_id for posted in rentals)
     traded = [clusters[cluster_id] for cluster_id in offered if cluster_id in clusters]
+    borrowing = await reading.by_id(await _borrowing(site, reading, after))
+    cards, borrowers = await asyncio.gather(
+        read_cards(site, reading, traded), read_cards(site, reading, list(borrowing.values()))
+    )
     return {
-        "books": await priced_clusters(site, reading, traded),
+        "cards": cards,
+        "borrowers": [card for card in borrowers if card.loans],
         "notices": await site.get(NoticeReader).of_clusters(reading, [*clusters, *renting]),
         "lending": [
             (ClusterPage(clusters[one.cluster_id], block.time), one)
@@ -65,26 +71,32 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
     }
 
 
+async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[ClusterId]:
+    """The clusters that can have an open loan: the newest ones with an offering."""
+    return [] if after else (await site.get(OfferingCache).offered(reading))[-CLUSTERS_A_PAGE:]
+
+
 @routes.page("/cluster/{cluster_id}/market")
 async def get_cluster_market(request: Request, cluster_id: str, offer: str = "") -> Response:
     """A cluster's offers and trades, with the forms to buy and sell. `offer` is chosen there."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     trades, number = site.get(TradeCache), reading.known(parse_id(cluster_id))
-    priced, offering, notices, book, collateral = await asyncio.gather(
-        priced_cluster(site, reading, number),
-        site.get(OfferingCache).offering(reading, number),
-        site.get(NoticeReader).of_cluster(reading, number),
+    (card,), book, collateral = await asyncio.gather(
+        read_cards(site, reading, [await reading.cluster(number)]),
         trades.offers(reading.block, number),
         site.get(ShareLoanCache).for_sale(reading.block, ROWS, number),
     )
+    offering = card.offering.reading if card.offering else None
     return site.page(
         "cluster_market.html",
         reading=reading,
-        cluster=priced.cluster,
-        priced=priced,
+        cluster=card.priced.cluster,
+        priced=card.priced,
         chosen=offer,
-        notices=notices,
+        notices=card.notices,
+        protections=card.protections,
+        outlook=card.outlook,
         warnings=refund_warnings(offering),
         offering=offering,
         asks=[posted for posted in book if posted.terms.is_sale],

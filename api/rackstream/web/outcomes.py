@@ -4,11 +4,13 @@ A receipt's status is not enough: a smart wallet's call can fail inside a transa
 So a call counts as done only if the contract has emitted its event for this account.
 
 A hash is not enough either: a Safe returns one of its own, and a wallet that speeds a transaction
-up replaces it. So while the hash has no receipt, the new blocks are searched for that event.
+up replaces it. So while the hash has no receipt, the new blocks are searched for that event, and
+for the transaction that cancels it.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -60,6 +62,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "deposit": ("Deposit", "owner"),
         "book": ("ServiceBooked", None),
         "claim": ("LenderPaid", "lender"),
+        "repay": ("Repaid", "payer"),
     },
     "Vehicle": {"consent": ("ConsentChanged", "account"), "act": ("CallMade", "actor")},
     "HolderGovernor": {
@@ -181,13 +184,24 @@ class Call:
 
 
 @routes.wallet("/newest-block")
-async def get_newest_block(request: Request) -> Response:
-    """The page asks before the wallet signs, and later searches the blocks after this one."""
-    return wallet_answer(block=(await site_of(request).platform.client.block()).number)
+async def get_newest_block(request: Request, address: str) -> Response:
+    """The page asks before the wallet signs, and later searches the blocks after this one. `nonce`
+    is the one that the address's transaction will get."""
+    client, sender = site_of(request).platform.client, parse_address(address, "address")
+    block, nonce = await asyncio.gather(client.block(), client.nonce_of(sender, "pending"))
+    return wallet_answer(block=block.number, nonce=nonce)
 
 
 @routes.wallet("/transaction/{tx_hash}")
-async def get_outcome(request: Request, address: str, tx_hash: str, to: str, data: str) -> Response:
+async def get_outcome(
+    request: Request,
+    address: str,
+    tx_hash: str,
+    to: str,
+    data: str,
+    sender: str = "",
+    nonce: int = 0,
+) -> Response:
     """The result of the call `data` to the contract `to`, for which a wallet returned `tx_hash`
     after the block `since`. While it is pending, the answer has only the next `since`."""
     platform = site_of(request).platform
@@ -203,6 +217,9 @@ async def get_outcome(request: Request, address: str, tx_hash: str, to: str, dat
                 receipt = await client.receipt_of(event.log)
                 break
         else:
+            account = parse_address(sender, "sender") if sender else None
+            if account and await _is_cancelled(client, account, nonce, since, last):
+                return wallet_answer(block=last, isCancelled=True)
             return wallet_answer(since=max(since, last - _REORG_BLOCKS))
     mined = {"block": receipt.block_number, "hash": to_hex(receipt.tx_hash)}
     if not receipt.succeeded:
@@ -218,6 +235,25 @@ async def get_outcome(request: Request, address: str, tx_hash: str, to: str, dat
     )
 
 
+async def _is_cancelled(
+    client: ChainClient, sender: Address, nonce: int, since: int, last: int
+) -> bool:
+    """Whether a block after `since` has the empty transaction to itself with which a wallet
+    cancels. Any other use of the nonce proves nothing: the call may still be waiting behind it."""
+    if await client.nonce_of(sender, last) <= nonce:
+        return False
+    while since + 1 < last:
+        middle = (since + last) // 2
+        is_used = await client.nonce_of(sender, middle) > nonce
+        since, last = (since, middle) if is_used else (middle, last)
+    block: Any = await client.request("eth_getBlockByNumber", [hex(last), True])
+    return any(
+        sent["from"].lower() == (sent.get("to") or "").lower() == sender.lower()
+        and (int(sent["nonce"], 16), sent["input"]) == (nonce, "0x")
+        for sent in block["transactions"]
+    )
+
+
 async def _parse_call(platform: Platform, account: Address, to: Address, data: str) -> Call:
     abi, function, arguments = _decode(data)
     name, sender_field = EVENTS[abi][function]
@@ -227,7 +263,7 @@ async def _parse_call(platform: Platform, account: Address, to: Address, data: s
     if function == "take":
         maker, _, _, is_sale, *_ = arguments["offer"]
         fields["seller"], fields["buyer"] = (maker, account) if is_sale else (account, maker)
-    elif function == "repay":
+    elif (abi, function) == ("ShareLoans", "repay"):
         # The shares' income repays the loan too.
         fields["source"] = RepaymentSource.PAYMENT
     contract = platform.contract(abi, to)
@@ -276,6 +312,8 @@ async def _describe(
             return claims.describe_outcome(platform, call.account, logs, shares)
         case "Offering":
             return offering_messages.describe_outcome(platform, call.account, logs)
+        case "Facility" if events[0].name == "Repaid":
+            return f"You paid {price(events[0].fields['amountUsd6'])} to the lenders."
         case "Facility":
             return loan_messages.describe_outcome(events[0])
         case "ShareMarket":

@@ -28,19 +28,16 @@ from rackstream.errors import (
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
 from rackstream.features.income.reader import portfolio_page, total
-from rackstream.features.offerings.terms import describe_class
 from rackstream.features.portfolios.positions import total_of
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.portfolios.routes import rates_of
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
-from rackstream.formatting import dollars
 from rackstream.index.chain_index import ChainIndex
 from rackstream.index.queries import IndexQueries
 from rackstream.kit.caches import in_time
 from rackstream.kit.web import charts, filters
 from rackstream.kit.web.routes import ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of
-from rackstream.kit.web.wallet import wallet_answer
 from rackstream.service.metrics import CONTENT_TYPE
 from rackstream.service.web.problems import status_of
 from rackstream.statement.income_statement import FIRST_YEAR, Year, parse_zone
@@ -107,12 +104,13 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
         rates = await rates_of(site, currency)
     except InvalidInput as error:
         rate_problem = error.message
-    notices, positions, valuation = None, None, None
+    notices, positions, valuation, protections = None, None, None, None
     if account is not None:
-        notices, positions, valuation = await asyncio.gather(
+        notices, positions, valuation, protections = await asyncio.gather(
             in_time("notices", reader.notices.read(reading, account), _PATIENCE_SECONDS),
             in_time("positions", reader.positions(reading, account), _PATIENCE_SECONDS),
             in_time("valuation", reader.valuation(reading, account, rates, now), _PATIENCE_SECONDS),
+            in_time("protections", reader.protections(reading, account), _PATIENCE_SECONDS),
         )
         has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
         # A renewed page can have lost its only subscription.
@@ -133,6 +131,7 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
         notices=notices,
         positions=positions,
         total=total_of(positions or ()),
+        protections=protections or {},
         valuation=valuation,
         rate_problem=rate_problem,
         borrowed=borrowed,
@@ -242,20 +241,6 @@ async def index_status(request: Request) -> dict[str, object]:
             "differentAccounts": status.different_accounts,
         }
     }
-
-
-@routes.wallet("/account")
-async def get_account(request: Request, address: str) -> Response:
-    """A connected wallet's dollars and admission, for the strip on every page."""
-    account, platform = parse_address(address, "address"), site_of(request).platform
-    usd6, is_admitted, known = await asyncio.gather(
-        platform.stablecoin.balance_of(account),
-        platform.identity.can_receive(account),
-        platform.identity.attestation_of(account),
-    )
-    state = f"admitted as {describe_class(known)}" if is_admitted and known else "not admitted"
-    text = f"{dollars(usd6)}, {state}"
-    return wallet_answer(text=text, isAdmitted=is_admitted)
 
 
 def _statement_form(

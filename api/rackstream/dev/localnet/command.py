@@ -14,7 +14,7 @@ import click
 from click.core import ParameterSource
 
 from rackstream.dev.localnet.options import (
-    price_option,
+    market_price_option,
     requests_layout_option,
     requests_option,
     trace_layout_option,
@@ -75,7 +75,7 @@ _SALE_OPTIONS = ("input_price", "output_price", "key_file")
 @requests_option
 @trace_layout_option
 @requests_layout_option
-@price_option
+@market_price_option
 @click.option(
     "--out",
     "output",

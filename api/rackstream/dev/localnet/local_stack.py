@@ -247,6 +247,7 @@ class _Run:
             anchor_ms=anchor * 1_000,
             is_repeated=True,
             deliver_by=anchor + _DELIVERY_SECONDS if is_own else None,
+            token_price=cluster_setup.MARKET_PRICE,
             fleet=self._toy_gateway.fleet,
             upstream_url=self._toy_gateway.upstream_url,
             on_step=self._tell,
@@ -258,8 +259,10 @@ class _Run:
             self._tell("adding a second cluster and an open offering")
             second_id = await other_clusters.open_second(actors, self._state, anchor * 1_000)
             await other_clusters.open_offering(actors, self._web.documents)
-            await offers.fund_maker(actors)
-            run = replace(run, second_cluster_id=second_id)
+            await offers.fund_traders(actors)
+            run = replace(
+                run, second_cluster_id=second_id, second_price_usd6=offers.SECOND_RENT_USD6
+            )
         await actors.chain.checkpoint()
         return opened, run
 
@@ -330,7 +333,7 @@ class _Run:
             chain = actors.chain
             lessees = [LeaseCustomers(opened, chain, run.price_usd6)]
             if run.second_cluster_id is not None:
-                price_usd6, second = other_clusters.SECOND_PRICE_USD6, run.second_cluster_id
+                price_usd6, second = run.second_price_usd6, run.second_cluster_id
                 lessees.append(LeaseCustomers(opened, chain, price_usd6, ClusterId(second)))
             leases = LeasePayments(opened, chain, lessees, say)
             if self._saved is not None:

@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Any
+
 import click
 
 from rackstream.kit.cli.options import InputFile, SixDecimals
 from rackstream.tables.options import layout_option
 
-price_option = click.option(
-    "--price",
-    "price_usd6",
-    default="5.875",
-    show_default=True,
-    type=SixDecimals(),
-    help="Dollars that customers pay for a leased GPU-hour that was busy: by default the lease"
-    " price of $2.35 at 40 per cent utilisation.",
+
+def _price_option(default: str, about: str) -> Callable[[Any], Any]:
+    """Passes `price_usd6`, in 10⁻⁶ dollars."""
+    text = f"Dollars that customers pay for a leased GPU-hour that was busy{about}."
+    return click.option(
+        "--price", "price_usd6", default=default, show_default=True, type=SixDecimals(), help=text
+    )
+
+
+price_option = _price_option(
+    "5.875", ": by default the lease price of $2.35 at 40 per cent utilisation"
 )
-"""Passes `price_usd6`, in 10⁻⁶ dollars."""
+market_price_option = _price_option("2.35", "")
 
 requests_option = click.option(
     "--requests",

@@ -67,6 +67,7 @@ class SavedRun:
         second_cluster_id: The other live cluster; None in a run of an earlier version.
         offers_expire_at: The Unix second from which a run posts the standing offers again.
         own: None until a run has sold the models of a server.
+        second_price_usd6: As `price_usd6`, in the other cluster. Earlier versions did not save it.
     """
 
     cluster_id: int
@@ -76,6 +77,7 @@ class SavedRun:
     second_cluster_id: int | None = None
     offers_expire_at: int = 0
     own: OwnCluster | None = None
+    second_price_usd6: int = 2_750_000
 
 
 def load(workspace: Workspace) -> SavedRun | None:

@@ -9,6 +9,7 @@ from fastapi import Request, Response
 
 from rackstream.domain.signing.codec import parse_address
 from rackstream.features.auctions import messages, plans
+from rackstream.features.auctions.cure import cure
 from rackstream.features.auctions.reader import AuctionReader
 from rackstream.features.auctions.schemas import AuctionAnswer, auction_answer
 from rackstream.features.clusters.reader.blocks import ChainReader
@@ -41,6 +42,7 @@ async def auction_page(request: Request, cluster_id: str) -> Response:
         "auction.html",
         reading=reading,
         cluster=await cluster_page(reading, number),
+        notices=await site.notices.of_clusters(reading, [number]),
         sale=await site.get(AuctionReader).sale(number, reading.block),
     )
 
@@ -65,6 +67,12 @@ async def get_bid(request: Request, clusters: str, dollars: str) -> Response:
 async def get_close(request: Request, clusters: str) -> Response:
     """The transaction that ends an auction."""
     return await simulated_step(request, plans.close, parse_clusters(clusters)[0])
+
+
+@routes.wallet("/cure/{rank}")
+async def get_cure(request: Request, clusters: str, rank: int) -> Response:
+    """The next transaction that ends a loan's default, and the auction that it has caused."""
+    return await simulated_step(request, cure, parse_clusters(clusters)[0], rank)
 
 
 @routes.wallet("/withdraw-bid")

@@ -151,6 +151,13 @@ class Outlook:
             f" {f'a resale at {price(resale)} a GPU' if resale else 'no resale'}"
         )
 
+    @property
+    def return_range(self) -> str:
+        """The return a year in whole per cent, from the worst case to the best; a dash without."""
+        ends = sorted({(case.return_bps + 50) // 100 for case in self.cases})
+        shown = dict.fromkeys(f"{end:,}%".replace("-", "−") for end in ends[:1] + ends[-1:])
+        return " to ".join(shown) or "–"
+
     def results(self) -> Iterator[str]:
         """A sentence for each case."""
         for case in self.cases:

@@ -22,6 +22,7 @@ from rackstream.features.loans.messages.loans import (
     loan_warnings,
     multiple,
 )
+from rackstream.features.loans.messages.returns import back_usd6
 from rackstream.features.loans.plans import borrowing, consents
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.plans.lending import fund
@@ -41,7 +42,12 @@ from rackstream.types import ClusterId
 routes: Final = Routes(
     Path(__file__).parent,
     "offerings",
-    {"multiple": multiple, "loan_warnings": loan_warnings, "loan_agent": describe_agent},
+    {
+        "multiple": multiple,
+        "loan_warnings": loan_warnings,
+        "loan_agent": describe_agent,
+        "loan_back": back_usd6,
+    },
 )
 
 
@@ -61,6 +67,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         cluster=await cluster_page(reading, number),
         found=found,
         notices=await site.notices.of_clusters(reading, [number]),
+        protections=await site.notices.protections(reading, number, "lenders"),
         loans=[LoanPage(loan, now) for loan in found.loans],
         calls=[CallPage(call, now, found.debts_usd6) for call in calls],
         refinanceable=await _refinanceable(site.platform, found, now),

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import ClusterStatus, cluster_spec
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
-from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.auctions.cure import cure_usd6
 from rackstream.features.auctions.messages import describe_per_share
 from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.governance import ProposalState
@@ -24,7 +27,7 @@ from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.votes.messages import describe_objection, short_id
 from rackstream.features.votes.reader import Votes
-from rackstream.formatting import dollars, percent, price, utc
+from rackstream.formatting import UNIT, dollars, percent, price, utc
 from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
 _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
@@ -79,6 +82,35 @@ def of_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notic
         action = _see(cluster_id, "See who pays", "#payers", "cluster view")
         text, key = describe_check(check), "" if check.result is Result.LOW else check.result
         yield Notice(Kind.UNPAID_HOURS, Weight.WARNING, cluster_id, text, action, key=key)
+
+
+def of_outage(cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]) -> Iterator[Notice]:
+    """The newest final hours, for as long as less than half of the GPU time was available."""
+
+    def is_down(epoch: Epoch) -> bool:
+        return 2 * measured[epoch].available_gpu_seconds < measured[epoch].contracted_gpu_seconds
+
+    if down := list(takewhile(is_down, sorted(measured, reverse=True))):
+        available = sum(measured[epoch].available_gpu_seconds for epoch in down)
+        contracted = sum(measured[epoch].contracted_gpu_seconds for epoch in down)
+        since = epoch_start(down[-1])
+        text = (
+            f"The GPUs were available {percent(available, contracted, decimals=1)} of the measured"
+            f" time since {utc(since)}. They earn nothing while they are down."
+        )
+        action = _see(cluster_id, "See the machine", "#machine", "cluster uptime")
+        yield Notice(Kind.OUTAGE, Weight.WARNING, cluster_id, text, action, since=since, key=since)
+
+
+def of_offices(cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]) -> Iterator[Notice]:
+    """An offered cluster, which has a sponsor, starts with an operator."""
+    if "sponsor" in offices and not offices["operator"]:
+        text = (
+            "The operator was dismissed, and has no successor: income can stop until holders vote"
+            " for a new one."
+        )
+        action = _see(cluster_id, "Propose an operator", "/votes#propose", "vote list")
+        yield Notice(Kind.NO_OPERATOR, Weight.WARNING, cluster_id, text, action)
 
 
 def _end(cluster: ClusterReading) -> int | None:
@@ -140,13 +172,15 @@ def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
         key = f"{rank}-{(now - loan.late_seconds - loan.state.starts_at) // PERIOD_SECONDS}"
         ends = since + terms.grace_seconds
         if loan.is_in_default:
+            usd6 = cure_usd6(loan, now)
             text = (
-                f"A loan of this cluster is in default (loan {rank}): unless it is repaid, its"
-                " lenders can have the cluster auctioned, and holders may get nothing."
+                f"Loan {rank} is in default: lenders can force a sale, and holders may get nothing."
+                f" {dollars(usd6)} would end the default for a day. Anybody can pay it, but does"
+                " not get it back."
             )
-            cure = _see(cluster_id, "See what curing it costs", "/auction", "auction view")
-            step = action if reading.old_risks else cure
-            yield Notice(Kind.DEFAULT, Weight.ALERT, cluster_id, text, step, since=ends, key=key)
+            command = f"rackstream loan repay {cluster_id} --loan {rank} --amount {usd6 // UNIT}"
+            pay = Action(f"Pay {dollars(usd6)}", action.path, command, f"cure/{rank}")
+            yield Notice(Kind.DEFAULT, Weight.ALERT, cluster_id, text, pay, since=ends, key=key)
         elif loan.late_days:
             text = (
                 f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"

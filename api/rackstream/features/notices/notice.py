@@ -30,6 +30,8 @@ class Kind(StrEnum):
     RETIRED = "Retired"
     FAILED_OFFERING = "Offering failed"
     STALE = "Stale figures"
+    OUTAGE = "GPUs are down"
+    NO_OPERATOR = "Operator dismissed"
     DISPUTED = "Disputed figures"
     SUSPENDED = "Suspended"
     UNPAID_HOURS = "Unpaid GPU time"
@@ -54,11 +56,13 @@ class Kind(StrEnum):
 
 
 class Action(NamedTuple):
-    """The next step: a link's label, the path of its page, and the same as a command."""
+    """The next step: a link's label, the path of its page, and the same as a command.
+    With the name of a `wallet_route`, pages show a button instead of the link."""
 
     label: str
     path: str
     command: str
+    wallet_route: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +71,7 @@ class Notice:
 
     Attributes:
         cluster_id: None if it concerns the wallet in all clusters.
-        text: One sentence, without text that strangers have chosen.
+        text: A sentence or two, without text that strangers have chosen.
         since: Its start, if the chain says so.
         key: Tells it from others of its kind and cluster, also from earlier ones.
     """

@@ -1,4 +1,4 @@
-"""Lists a cluster's notices. The rules behind them are those of the other features' readers.
+"""Lists a cluster's notices and protections, from what the other features' readers know.
 
 `portfolios/notices.py` adds the notices of one wallet.
 """
@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
@@ -21,10 +22,11 @@ from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.cache import LoanCache
-from rackstream.features.notices import messages
+from rackstream.features.notices import messages, protections
 from rackstream.features.notices.income_checks import IncomeChecker
-from rackstream.features.notices.notice import Notice, by_urgency
-from rackstream.features.offerings.contract import first_block
+from rackstream.features.notices.notice import Kind, Notice, by_urgency
+from rackstream.features.notices.protections import Protection, Standing
+from rackstream.features.offerings.contract import OfferingState, first_block
 from rackstream.features.offerings.reader.offerings import (
     OfferingCache,
     OfferingReading,
@@ -33,7 +35,7 @@ from rackstream.features.offerings.reader.offerings import (
 from rackstream.features.votes.reader import VoteReader
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import ClusterId
+from rackstream.types import Address, ClusterId
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
 """For how long a draw on the reserve or a refunded offering stays a notice."""
@@ -72,24 +74,69 @@ class NoticeReader:
         found = await map_concurrently(lambda one: self.of_cluster(reading, one), ids, _PARALLEL)
         return dict(zip(ids, found, strict=True))
 
-    async def terms(self, cluster_ids: Iterable[int]) -> list[str]:
-        """The notices at the newest block, for a confirmation."""
-        found = await self.of_clusters(await newest_block(self._platform), cluster_ids)
-        return [notice.term for notices in found.values() for notice in notices]
+    async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
+        """The notices, and the protections of a `party`, at the newest block, for a review."""
+        reading, terms = await newest_block(self._platform), list[str]()
+        for cluster_id, notices in (await self.of_clusters(reading, cluster_ids)).items():
+            found = await self.protections(reading, cluster_id, party) if party else []
+            if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
+                # That notice says the same, with the figures.
+                found = [one for one in found if one.topic != "income"]
+            terms += [*(one.term for one in notices), *(one.term(cluster_id) for one in found)]
+        return terms
+
+    async def protections(
+        self, reading: BlockReader, cluster_id: int, party: Party = "holders"
+    ) -> list[Protection]:
+        """The missing ones come first. A cluster that has ended, or has no shares, has none."""
+        (cluster, tranches), offering = await asyncio.gather(
+            reading.waterfall(cluster_id), self.offerings.offering(reading, cluster_id)
+        )
+        status = cluster.registered.status
+        has_failed = offering is not None and offering.state is OfferingState.FAILED
+        if has_failed or status is ClusterStatus.RETIRED or cluster.share is None:
+            return []
+        is_live = status >= ClusterStatus.LIVE
+        payers, loans, lock_ups = await asyncio.gather(
+            self.payers.find(reading, cluster_id),
+            self.loans.loans(reading, cluster_id),
+            self._lock_ups(reading.block, cluster.share.address),
+        )
+        check = await self.income.check(payers, cluster_id) if payers and is_live else None
+        awaits_gpus = False
+        if offering and lock_ups and (offering.awaits_gpus or not is_live):
+            # Until the GPUs are accepted, a provisional lock-up hides the agreed ones.
+            sheet = await self.offerings.term_sheet(reading.block, offering)
+            awaits_gpus, lock_ups = True, list(sheet.locked_until.values())
+        found = [
+            protections.of_gpus(cluster.assurance),
+            protections.of_rights(offering, party),
+            protections.of_income(check) if is_live else protections.of_unbuilt(offering),
+            protections.of_rank(loans, party, has_tranches=bool(tranches)),
+            protections.of_exit(offering, party, lock_ups, awaits_gpus=awaits_gpus),
+        ]
+        return sorted(found, key=lambda protection: list(Standing).index(protection.standing))
+
+    @cached()
+    async def _lock_ups(self, block: Block, share: Address) -> list[int]:
+        """The ends of the lock-ups in force, as Unix seconds."""
+        limits = await self._platform.identity.read("limitsOf", share, block=block.number)
+        ends = (day * SECONDS_A_DAY for day in limits.lockedUntilDay)
+        return [end for end in ends if end > block.time]
 
     async def of_cluster(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
         """The cluster's notices, the most urgent first."""
         block, cluster_id = reading.block, reading.known(cluster_id)
-        cluster, offering, (spec, from_epoch), unpaid = await asyncio.gather(
+        cluster, offering, (spec, from_epoch), operation = await asyncio.gather(
             reading.cluster(cluster_id),
             self.offerings.at(block, cluster_id),
             self._registered(block, "scheduledSpec", cluster_id),
-            self._unpaid_hours(reading, cluster_id),
+            self._of_operation(reading, cluster_id),
         )
         notices = [*messages.of_state(cluster), *await self._reserve_draws(cluster, block)]
         if epoch_start(from_epoch) > block.time:
             notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
-        notices += unpaid
+        notices += operation
         if offering is not None:
             financing = self._of_financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()
@@ -101,13 +148,17 @@ class NoticeReader:
             return None
         return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
 
-    async def _unpaid_hours(self, reading: BlockReader, cluster_id: ClusterId) -> Iterable[Notice]:
+    async def _of_operation(self, reading: BlockReader, cluster_id: ClusterId) -> list[Notice]:
         status = (await reading.cluster(cluster_id)).registered.status
         is_running = status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
         payers = await self.payers.find(reading, cluster_id) if is_running else None
         if payers is None:
-            return ()
-        return messages.of_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id))
+            return []
+        return [
+            *messages.of_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id)),
+            *messages.of_outage(cluster_id, payers.measured),
+            *messages.of_offices(cluster_id, payers.offices),
+        ]
 
     async def _of_financing(
         self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading
@@ -169,6 +220,8 @@ class NoticeReader:
                 yield fields["operationId"], int.from_bytes(fields["data"][4:36])
 
 
-async def read_terms(platform: Platform, cluster_ids: Iterable[int]) -> list[str]:
+async def read_terms(
+    platform: Platform, cluster_ids: Iterable[int], party: Party | None = None
+) -> list[str]:
     """`NoticeReader.terms` for a command."""
-    return await NoticeReader(platform).terms(cluster_ids)
+    return await NoticeReader(platform).terms(cluster_ids, party)

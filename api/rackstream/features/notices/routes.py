@@ -1,4 +1,4 @@
-"""The REST route of a cluster's notices, and their templates."""
+"""The REST routes of a cluster's notices and protections, and their templates."""
 
 from __future__ import annotations
 
@@ -7,13 +7,20 @@ from typing import Final
 
 from fastapi import Request, Response
 
+from rackstream.chain.plan import Party
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.notice import marks
 from rackstream.features.notices.reader import NoticeReader
-from rackstream.features.notices.schemas import NoticesAnswer, notices_answer
+from rackstream.features.notices.schemas import (
+    NoticesAnswer,
+    ProtectionsAnswer,
+    listed_protections,
+    notices_answer,
+)
 from rackstream.kit.web.api import ClusterIdPath, answer
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import site_of
+from rackstream.schemas import answer_block
 
 routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
@@ -25,3 +32,15 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Re
     reading = await site.get(ChainReader).latest()
     notices = await site.get(NoticeReader).of_cluster(reading, cluster_id)
     return answer(request, notices_answer(reading.block, notices))
+
+
+@routes.api("/v1/clusters/{id}/protections", ProtectionsAnswer, "What protects its investors", 404)
+async def get_protections(
+    request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
+) -> Response:
+    """Five answers for holders or lenders: proof of the GPUs, rights, income, rank and exit. A
+    cluster that has ended, or has no shares, has none."""
+    site = site_of(request)
+    reading = await site.get(ChainReader).latest()
+    found = listed_protections(await site.get(NoticeReader).protections(reading, cluster_id, party))
+    return answer(request, ProtectionsAnswer(block=answer_block(reading.block), protections=found))

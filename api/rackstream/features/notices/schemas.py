@@ -1,4 +1,4 @@
-"""JSON models of notices, for the REST API and for `--json`."""
+"""JSON models of notices and protections, for the REST API and for `--json`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.notices.notice import Notice
+from rackstream.features.notices.protections import Protection, Standing, Topic
 from rackstream.schemas import AnswerBlock, Model, answer_block
 
 
@@ -28,6 +29,22 @@ class ListedNotice(Model):
 class NoticesAnswer(Model):
     block: AnswerBlock
     notices: list[ListedNotice] = Field(description="The heaviest first, then by deadline.")
+
+
+class ListedProtection(Model):
+    topic: Topic
+    standing: Standing = Field(description="Unless it is `protected`, show it as a risk.")
+    title: str
+    text: str
+
+
+class ProtectionsAnswer(Model):
+    block: AnswerBlock
+    protections: list[ListedProtection] = Field(description="The missing ones first.")
+
+
+def listed_protections(protections: Iterable[Protection]) -> list[ListedProtection]:
+    return [ListedProtection.from_record(protection) for protection in protections]
 
 
 def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import compress
 from typing import Final
 
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -18,6 +18,7 @@ from rackstream.features.offerings.reader.offerings import OfferingReader
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
 from rackstream.features.offerings.reader.terms import read_offering
 from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
 from rackstream.types import Address, ClusterId, Epoch
@@ -79,7 +80,9 @@ async def subscribe(
     found = await read_offering(platform, cluster_id)
     sheet = await OfferingReader(platform).term_sheet(found, await platform.client.block())
     known = await platform.identity.attestation_of(investor)
-    for_another = f"The shares, and any refund, go to {investor}, not to the account that pays."
+    for_another = (
+        f"Warning: The shares, and any refund, go to {investor}, not to the account that pays."
+    )
     return Plan.of(
         await platform.approval(sender, offering, cost),
         step,
@@ -91,6 +94,17 @@ async def subscribe(
         ],
         done_before=already if before and not in_all else None,
         invests_in=[cluster_id],
+        party="holders",
+        summary=Summary(
+            f"Subscribe to cluster {cluster_id}",
+            cost,
+            [
+                ("You get", f"{counted(shares, 'share')} at {price(found.terms.price_usd6)}"),
+                ("Issuer’s forecast a year", sheet.outlook.return_range),
+                ("Withdraw until", utc(found.terms.closes_at - WITHDRAWAL_NOTICE_SECONDS)),
+                *([("Lock-up", sheet.own_lock_up(known))] if known else []),
+            ],
+        ),
     )
 
 

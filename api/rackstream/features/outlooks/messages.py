@@ -40,7 +40,7 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     }
     if outlook.deal.debts:
         rows["Lowest income ÷ loan payment (DSCR)"] = dscr
-        rows["A loan defaults in"] = lambda case: month(case.default_month, "no month")
+        rows["A loan defaults in"] = lambda case: month(case.default_month, "never")
     return {name: [show(case) for case in outlook.cases] for name, show in rows.items()}
 
 

@@ -39,6 +39,7 @@ _LEGAL: Final = Action("See your rights", "/glossary#legal-order", "rackstream l
 _FOR_HOLDERS: Final = frozenset({Kind.DELEGATION, Kind.VOTE, Kind.OBJECTION})
 _FOR_LESSEES: Final = frozenset(
     {Kind.DEFAULT, Kind.AUCTION, Kind.SOLD, Kind.RETIRED, Kind.SUSPENDED, Kind.STALE, Kind.DISPUTED}
+    | {Kind.OUTAGE, Kind.NO_OPERATOR}
 )
 
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
-from rackstream.chain.plan import NEXT_BLOCK, Plan
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.signing.codec import to_hex
@@ -32,6 +32,7 @@ from rackstream.features.trades.messages import (
     OUT_OF_DATE,
     TradeRefused,
     describe_rule,
+    share_count,
 )
 from rackstream.features.trades.orders import Take, cost_of
 from rackstream.features.trades.plans import TradePlanner, money_obstacle, require_ranges
@@ -137,6 +138,15 @@ class Proposal:
         return notes + [f"Cluster {key} is left out. {why}" for key, why in self.skipped.items()]
 
 
+def _plan(steps: Sequence[Step], takes: Sequence[Take], **fields: Any) -> Plan:
+    units = Counter[int]()
+    for take in takes:
+        units[take.offer.terms.cluster_id] += take.units
+    facts = [(f"Cluster {key}", share_count(bought)) for key, bought in units.items()]
+    summary = Summary("Buy shares across clusters", cost_of(takes), facts)
+    return Plan(steps, invests_in=list(units), party="holders", summary=summary, **fields)
+
+
 class PurchasePlanner:
     """Sends nothing. Raises NotFound if the deployment has no market."""
 
@@ -187,8 +197,7 @@ class PurchasePlanner:
             for cluster, takes in proposal.takes.items()
         ]
         steps = await self._trades.steps(purchase.buyer, proposal.all_takes, purchase.tag)
-        clusters = [cluster.id for cluster in proposal.takes]
-        return Plan(steps, [*terms, *proposal.notes], invests_in=clusters)
+        return _plan(steps, proposal.all_takes, terms=[*terms, *proposal.notes])
 
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
         """Plan the rest of a proposal that a page showed. `shown` has its units by offer, and
@@ -209,11 +218,7 @@ class PurchasePlanner:
         if not (is_purchase and done <= shown.keys() and total <= purchase.budget_usd6):
             raise TradeRefused(OUT_OF_DATE)
         steps = await self._trades.steps(purchase.buyer, takes, purchase.tag)
-        return Plan(
-            steps,
-            later=["You sign each trade in turn."] if len(takes) > 1 else (),
-            invests_in=[take.offer.terms.cluster_id for take in takes],
-        )
+        return _plan(steps, takes, later=["You sign each trade in turn."] if len(takes) > 1 else ())
 
     async def _earlier(
         self, purchase: Purchase, block: Block

@@ -4,14 +4,15 @@
 
 Income and returned money count whether or not they are claimed yet. So the gain is the change of
 the wallet's dollars, plus what a claim would pay and what waits in a loan wallet, plus the worth.
-Network fees are not counted.
+Network fees are not counted. A transfer has no price on chain, so the known gain leaves out its
+shares, and their part of the other amounts.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -53,6 +54,7 @@ class Position:
         units: Its shares, also pledged ones and those in a loan wallet.
         unbid_units: The shares that no bid would take.
         notes: Sentences that qualify the figures.
+        transferred_usd6: The part of the formula's result that is due to transfers.
     """
 
     kind: PositionKind
@@ -66,12 +68,28 @@ class Position:
     units: int = 0
     unbid_units: int = 0
     notes: Sequence[str] = ()
+    transferred_usd6: int = 0
+
+    @property
+    def known_gain_usd6(self) -> int:
+        """By book value, without what came or went by a transfer."""
+        got = self.book_usd6 + self.income_usd6 + self.returned_usd6
+        return got - self.paid_usd6 - self.transferred_usd6
 
     @property
     def gain_usd6(self) -> int | None:
         """By book value; None if the cost is unknown."""
-        gain = self.book_usd6 + self.income_usd6 + self.returned_usd6 - self.paid_usd6
-        return gain if self.is_cost_known else None
+        return self.known_gain_usd6 if self.is_cost_known else None
+
+    def without_transfers(self, bought: int, transferred: int) -> Position:
+        """Of `bought` units, and `transferred` ones that came or, if negative, went. Each unit
+        counts alike."""
+        got = self.book_usd6 + self.income_usd6 + self.returned_usd6
+        if transferred > 0:
+            usd6 = got * transferred // (bought + transferred)
+        else:
+            usd6 = -(self.paid_usd6 * min(-transferred, bought) // (bought or 1))
+        return replace(self, is_cost_known=not transferred, transferred_usd6=usd6)
 
     @property
     def bid_gain_usd6(self) -> int | None:
@@ -83,7 +101,10 @@ class Position:
 def total_of(positions: Sequence[Position]) -> Position:
     """The sums. Its kind and cluster have no meaning."""
     names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
-    sums = {name: sum(getattr(position, name) for position in positions) for name in names}
+    sums = {
+        name: sum(getattr(position, name) for position in positions)
+        for name in (*names, "transferred_usd6")
+    }
     is_known = all(position.is_cost_known for position in positions)
     return Position(PositionKind.SHARES, ClusterId(0), is_cost_known=is_known, **sums)
 
@@ -113,6 +134,7 @@ def of_shares(
     paid = -sum(min(trade.usd6, 0) for trade in trades)
     returned = sum(max(trade.usd6, 0) for trade in trades)
     returned += account.proceeds_usd6.get(cluster_id, 0)
+    bought = sum(max(trade.units, 0) for trade in trades)
     unexplained = units - sum(trade.units for trade in trades)
     kind, on_order = PositionKind.SHARES, 0
     for row in account.subscriptions:
@@ -120,6 +142,7 @@ def of_shares(
             subscription = row.reading.subscription
             paid, on_order = paid + row.paid_usd6, _on_order_down(row)
             returned += subscription.refunded_usd6 + row.reading.refundable_usd6
+            bought += subscription.shares * UNIT
             unexplained -= subscription.shares * UNIT if subscription.is_allotted else 0
             kind = kind if subscription.is_allotted or units else PositionKind.SUBSCRIPTION
     pledged = sum(row.account.encumbered for row in rows) + sum(loan.shares for loan in loans)
@@ -130,8 +153,8 @@ def of_shares(
     notes = (
         (pledged, f"{share_count(pledged)} pledged."),
         (on_order, f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."),
-        (unexplained > 0, f"{share_count(unexplained)} came by a transfer: the cost is unknown."),
-        (unexplained < 0, f"{share_count(-unexplained)} left by a transfer: the price is unknown."),
+        (unexplained > 0, f"Gain without {share_count(unexplained)} transferred in."),
+        (unexplained < 0, f"Gain without {share_count(-unexplained)} transferred out."),
         (auctioned, f"The auction’s leading bid values {share_count(auctioned)}."),
         (unbid, f"No bid for {share_count(unbid)}."),
     )
@@ -143,11 +166,10 @@ def of_shares(
         sum(row.earned for row in rows) + sum(loan.earned_usd6 for loan in loans),
         units * book_usd6 // UNIT + on_order,
         cost_of(bids) + auctioned * (auction_usd6 or 0) // UNIT + on_order,
-        not unexplained,
-        units,
-        unbid,
-        [text for applies, text in notes if applies],
-    )
+        units=units,
+        unbid_units=unbid,
+        notes=[text for applies, text in notes if applies],
+    ).without_transfers(bought, unexplained)
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
@@ -186,10 +208,11 @@ def of_loans(
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
     paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
     received = sum(loan.claimed_usd6 + loan.claimable_usd6 for loan in loans)
-    is_known = sum(loan.vault_shares for loan in loans) == sum(entry.units for entry in lent)
+    bought = sum(entry.units for entry in lent)
+    transferred = sum(loan.vault_shares for loan in loans) - bought
     # Payments cover interest first.
-    interest = max(min(received, owed + received - paid), 0) if is_known else 0
-    notes = [] if is_known else ["A part came or went by a transfer: the cost is unknown."]
+    interest = 0 if transferred else max(min(received, owed + received - paid), 0)
+    notes = ["Gain without the part that was transferred."] if transferred else []
     notes += [f"{dollars(owed)} stayed unpaid."] if is_retired and owed else []
     book = bid = 0 if is_retired else owed
     if default and book:
@@ -200,7 +223,8 @@ def of_loans(
             f" {dollars(book)}, and the bids for it {dollars(bid)}."
         )
     amounts = paid, received - interest, interest, book, bid
-    return Position(PositionKind.LOAN, cluster_id, *amounts, is_known, notes=notes)
+    position = Position(PositionKind.LOAN, cluster_id, *amounts, notes=notes)
+    return position.without_transfers(bought, transferred)
 
 
 def _debt_worth(loan: LoanPosition) -> int:
@@ -236,9 +260,16 @@ def of_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Positio
             principal += due - due_interest
             worth += _debt_worth(loan) - due
         is_known = not any(entry.event.name == "Assigned" for one in own for entry in one.entries)
-        notes = [] if is_known else ["A loan was assigned: the price is unknown."]
-        amounts = lent, principal, interest, worth, worth
-        yield Position(PositionKind.LENT, ClusterId(cluster_id), *amounts, is_known, notes=notes)
+        position = Position(
+            PositionKind.LENT, ClusterId(cluster_id), lent, principal, interest, worth, worth
+        )
+        if not is_known:
+            notes, usd6 = (
+                ["Gain from interest only: a loan was assigned."],
+                worth + principal - lent,
+            )
+            position = replace(position, is_cost_known=False, notes=notes, transferred_usd6=usd6)
+        yield position
 
 
 def _flows(loan: LoanHistory, lender: Address | None) -> tuple[int, int, int]:

@@ -19,6 +19,7 @@ from rackstream.chain.views import Block, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.notices.protections import Protection
 from rackstream.features.portfolios import positions
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
@@ -204,6 +205,14 @@ class PortfolioReader:
         book = await self.accounts.share_loans.book(block)
         found += [*positions.of_borrowing(account), *positions.of_lending(account, book)]
         return sorted(found, key=lambda position: position.cluster_id)
+
+    async def protections(
+        self, reading: BlockReader, account: AccountReading
+    ) -> dict[ClusterId, list[Protection]]:
+        """Of each cluster in which the account holds shares."""
+        held = sorted(+held_units(account))
+        read = partial(self.accounts.notices.protections, reading)
+        return dict(zip(held, await map_concurrently(read, held, PARALLEL), strict=True))
 
     async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
         """A whole share's part of a leading bid that can buy the cluster."""

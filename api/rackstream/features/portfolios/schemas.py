@@ -34,6 +34,7 @@ class PositionAmounts(Model):
     )
     unbid_units: BigInteger = Field(description="The shares that no bid would take.")
     gain_usd6: _Signed | None = Field(description="Null if a transfer makes the cost unknown.")
+    known_gain_usd6: _Signed = Field(description="The gain without what was transferred.")
     bid_gain_usd6: _Signed | None = Field(description="Null also unless `unbidUnits` is 0.")
 
 

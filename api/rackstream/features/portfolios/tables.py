@@ -10,7 +10,7 @@ from rich.text import Text
 from rackstream.features.portfolios.positions import Position, total_of
 from rackstream.features.portfolios.reader import Valuation
 from rackstream.features.trades.messages import share_count
-from rackstream.formatting import dollars, percent
+from rackstream.formatting import cents, dollars, percent
 from rackstream.kit.cli.tables import numbers, table_of
 
 
@@ -20,10 +20,10 @@ def positions_table(positions: Sequence[Position]) -> Table:
 
     def cells(position: Position) -> list[str]:
         amounts = position.paid_usd6, position.returned_usd6, position.income_usd6
-        gain = "unknown" if position.gain_usd6 is None else dollars(position.gain_usd6)
+        gain = cents(position.known_gain_usd6)
         if position.bid_gain_usd6 not in (None, position.gain_usd6):
-            gain += f"\n[dim]{dollars(position.bid_gain_usd6 or 0)} at the bid[/dim]"
-        return [*map(dollars, (*amounts, position.bid_usd6, position.book_usd6)), gain]
+            gain += f"\n[dim]{cents(position.bid_gain_usd6 or 0)} at the bid[/dim]"
+        return [*map(cents, (*amounts, position.bid_usd6, position.book_usd6)), gain]
 
     for position in positions:
         name = share_count(position.units) if position.units else position.kind

@@ -8,11 +8,12 @@ from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import Reverts
+from rackstream.chain.plan import Summary
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, cost_of, units_of
 from rackstream.features.trades.reader import Quotes, short_id
-from rackstream.formatting import UNIT, price, shares, utc
+from rackstream.formatting import UNIT, cents, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, Address
 
 RETIRED: Final = "The cluster is retired: its shares are no longer traded."
@@ -111,13 +112,38 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
     units, usd6 = units_of(takes), cost_of(takes)
     return (
         f"In all you {'buy' if order.is_purchase else 'sell'} {share_count(units)} for"
-        f" {price(usd6)}, at an average of {price((usd6 * UNIT + units // 2) // units)} a share."
+        f" {cents(usd6)}, at an average of {_average(units, usd6)} a share."
     )
+
+
+def summarise_trade(cluster_id: int, units: int, usd6: int, *, buys: bool) -> Summary:
+    lot = "You get" if buys else "You sell", f"{share_count(units)} at {_average(units, usd6)}"
+    return Summary(f"{'Buy' if buys else 'Sell'} shares of cluster {cluster_id}", usd6, [lot])
+
+
+def summarise_offer(offer: ShareOffer) -> Summary:
+    facts = [
+        ("If it is taken", f"{share_count(offer.shares)} at {price(offer.price_usd6)}"),
+        ("Open until", utc(offer.expires_at)),
+        *([("Smallest trade", share_count(offer.min_shares))] if offer.min_shares else []),
+        *([("Only for", offer.taker)] if offer.reserved_for else []),
+    ]
+    title = f"Offer to {'sell' if offer.is_sale else 'buy'} shares of cluster {offer.cluster_id}"
+    return Summary(title, offer.quote_usd6(offer.shares), facts)
+
+
+def _average(units: int, usd6: int) -> str:
+    return price((usd6 * UNIT + units // 2) // units)
 
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:
     """The total of an order while it is typed."""
+    units, usd6 = units_of(takes), cost_of(takes)
     text = describe_order(order, takes)
+    if takes:
+        got = share_count(units) if order.is_purchase else cents(usd6)
+        given = cents(usd6) if order.is_purchase else share_count(units)
+        text = f"You get {got} for {given}."
     return f"{text} {_unfilled(order, takes)}" if takes and order.rest(takes) else text
 
 
@@ -158,7 +184,7 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
         fields = event.fields
         if event.name == "Traded":
             verb = "bought" if fields["buyer"] == account else "sold"
-            return f"You {verb} {share_count(fields['shares'])} for {price(fields['amountUsd6'])}."
+            return f"You {verb} {share_count(fields['shares'])} for {cents(fields['amountUsd6'])}."
         verb = "posted" if event.name == "OfferPosted" else "cancelled"
         return f"Offer {short_id(fields['offerId'])} is {verb}."
     return "The network has confirmed it."

@@ -36,7 +36,7 @@ from rackstream.features.trades.reader import (
     covered_shares,
     short_id,
 )
-from rackstream.formatting import price, shares, utc
+from rackstream.formatting import cents, price, shares, utc
 from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
 
 DEFAULT_HOURS: Final = 24
@@ -115,6 +115,8 @@ class TradePlanner:
             terms=warnings,
             done_before=next(same, None),
             invests_in=[offer.cluster_id],
+            party=None if offer.is_sale else "holders",
+            summary=words.summarise_offer(offer),
         )
 
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
@@ -140,7 +142,15 @@ class TradePlanner:
         warnings = words.warn_taker(terms, await self._quotes(terms.cluster_id, now))
         warnings += await read_share_warnings(self._platform, terms.cluster_id, terms.is_sale)
         return Plan.of(
-            approval, action, terms=warnings, done_before=done_before, invests_in=[terms.cluster_id]
+            approval,
+            action,
+            terms=warnings,
+            done_before=done_before,
+            invests_in=[terms.cluster_id],
+            party="holders" if terms.is_sale else None,
+            summary=words.summarise_trade(
+                terms.cluster_id, units, terms.quote_usd6(units), buys=terms.is_sale
+            ),
         )
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
@@ -176,9 +186,17 @@ class TradePlanner:
             *(f"A better offer is left out. {refusal.message}" for refusal in refusals[:1]),
             words.describe_order(order, takes),
         ]
-        done_before = await self._ordered_before(book, taker, order, now)
-        steps = await self.steps(taker, takes)
-        return Plan(steps, terms, done_before=done_before, invests_in=[cluster_id]), takes
+        plan = Plan(
+            await self.steps(taker, takes),
+            terms,
+            done_before=await self._ordered_before(book, taker, order, now),
+            invests_in=[cluster_id],
+            party="holders" if order.is_purchase else None,
+            summary=words.summarise_trade(
+                cluster_id, units_of(takes), cost_of(takes), buys=order.is_purchase
+            ),
+        )
+        return plan, takes
 
     async def still_open(self, units: Mapping[bytes, int]) -> list[Take]:
         """The trades that a page has shown, given as `units` by offer. Raises TradeRefused unless
@@ -231,7 +249,7 @@ class TradePlanner:
         units, usd6 = sum(one.shares for one in recent), sum(one.amount_usd6 for one in recent)
         return (
             f"You have already {'bought' if order.is_purchase else 'sold'} {share_count(units)} of"
-            f" this cluster for {price(usd6)} since {utc(recent[0].time)}."
+            f" this cluster for {cents(usd6)} since {utc(recent[0].time)}."
         )
 
     async def cancel(self, maker: Address, offer_id: str) -> Plan:
@@ -395,8 +413,8 @@ class TradeCheck:
             raise TradeRefused(reason, value=units)
         if reason := await self._obstacle(units):
             nearest = await self._nearest(units)
-            others = " or ".join(map(share_count, nearest)) or "No other number of shares"
-            raise TradeRefused(f"{reason} {others} would pass.", value=units, limit=nearest)
+            others = f" {' or '.join(map(share_count, nearest))} would pass." if nearest else ""
+            raise TradeRefused(reason + others, value=units, limit=nearest)
 
     async def _obstacle_to_all(self, now: int) -> str | None:
         terms = self._offer.terms

@@ -18,6 +18,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import DIRECTORY
 from rackstream.chain.networks import require_http
+from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import verification
 from rackstream.chain.signer import Signer
@@ -33,6 +34,8 @@ _WITHOUT_CONNECTION: Final = frozenset(
     | {"init", "apply", "serve", "status", "backup", "restore", "key"}
 )
 """Commands that hints name, and that have no options for the connection."""
+
+_ReadTerms = Callable[[Platform, Sequence[int], Party | None], Awaitable[list[str]]]
 
 
 @dataclass(frozen=True)
@@ -50,7 +53,7 @@ class Connection:
     find_signer: Callable[[str], Signer] = accounts.find_signer
     current: Callable[[], Release] = contract_releases.newest
 
-    read_notices: Callable[[Platform, Sequence[int]], Awaitable[list[str]]] | None = None
+    read_notices: _ReadTerms | None = None
     """Returns the notices of the clusters that a plan `invests_in`, as terms. It comes from
     `cli/`, which knows the features."""
 

@@ -32,6 +32,7 @@ from rackstream.kit.cli.connection import Connection, open_platform
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.safe_batch import write_batch
+from rackstream.kit.review import Review
 from rackstream.types import LOCAL_CHAIN_ID, Address, Signature
 
 if TYPE_CHECKING:
@@ -161,15 +162,10 @@ class Run(Observer):
         if plan.done_before is not None and not self._is_again:
             raise Conflict(f"{plan.done_before} Add --again to do it once more.")
         if plan.invests_in and (read_notices := self.connection.read_notices):
-            notices = await read_notices(self.platform, plan.invests_in)
+            notices = await read_notices(self.platform, plan.invests_in, plan.party)
             plan = replace(plan, terms=[*plan.terms, *notices])
         self._terms += [term for term in plan.terms if term not in self._terms]
-        self._show_terms(plan.terms)
-        for step in plan.steps:
-            self.warn(f"  → {step.text}")
-        if self._accepted is None:
-            for text in plan.later:
-                self.warn(f"  → Then: {text}")
+        self._show_plan(plan)
         creates = plan.steps[0].to is None
         if self.mode.dry_run or (self.mode.sender is not None and not creates):
             await self._hand_over(plan)
@@ -191,6 +187,18 @@ class Run(Observer):
     def mined(self, step: Step, receipt: Receipt) -> None:
         self._steps.append(_step_json(step) | {"txHash": to_hex(receipt.tx_hash)})
         self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
+
+    def _show_plan(self, plan: Plan) -> None:
+        """An investment's summary and risks come last, right above the question."""
+        is_first = self._accepted is None
+        review = Review.of(plan) if is_first and (plan.summary or plan.invests_in) else None
+        self._show_terms(review.details if review else plan.terms)
+        for step in plan.steps:
+            self.warn(f"  → {step.text}")
+        for text in plan.later if is_first else ():
+            self.warn(f"  → Then: {text}")
+        if review and (lines := list(review.lines())):
+            self.warn("\n".join(["", *lines]))
 
     def _show_terms(self, terms: Iterable[str]) -> None:
         if self._accepted is None:

@@ -122,6 +122,7 @@ FILTERS = {
     "shares": formatting.shares,
     "price": price,
     "money": money,
+    "cents": formatting.cents,
     "rate": rate,
     "percent": percent,
     "yearly": formatting.yearly,

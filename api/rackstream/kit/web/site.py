@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -12,6 +12,7 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from starlette.exceptions import HTTPException
 
+from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.clock import Clock
@@ -34,8 +35,11 @@ class Notices(Protocol):
     async def of_clusters(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
         """The notices of each cluster, for the macros of `notice_macros.html`."""
 
-    async def terms(self, cluster_ids: Iterable[int]) -> list[str]:
-        """The notices as the terms of a plan."""
+    async def protections(self, reading: Any, cluster_id: int, party: Party) -> Sequence[object]:
+        """A party's protections, for the macros of `notice_macros.html`."""
+
+    async def terms(self, cluster_ids: Iterable[int], party: Party | None) -> list[str]:
+        """The notices and protections as the terms of a plan."""
 
 
 class Site:
@@ -76,6 +80,10 @@ class Site:
         """A reader that depends on the settings, such as the index; None if there is none."""
         return self._readers.get(kind)
 
+    def render(self, template: str, **values: object) -> str:
+        """A part of a page, as HTML."""
+        return self._templates.get_template(template).render(**values)
+
     def page(
         self,
         template: str,
@@ -89,9 +97,7 @@ class Site:
         the block of `reading`, and that of the figures from the index.
         """
         now = None if reading is None else max(self.clock.now_ms() / 1_000, reading.block.time)
-        text = self._templates.get_template(template).render(
-            now=now, reading=reading, index_block=index_block, **values
-        )
+        text = self.render(template, now=now, reading=reading, index_block=index_block, **values)
         return HTMLResponse(text, status, headers={"Cache-Control": "no-store"})
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -31,6 +32,7 @@ from rackstream.errors import (
     Unavailable,
     UnknownCluster,
 )
+from rackstream.kit.review import Review
 from rackstream.kit.web.site import site_of
 from rackstream.service.web.problems import problem, status_of
 from rackstream.types import ClusterId
@@ -57,20 +59,24 @@ class WalletRoute(APIRoute):
 
 
 async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
-    """A plan's first step, with all terms, one a line. If it `hasMore`, the script asks for the
-    plan again once the step is done, with these `fields` changed. `web/outcomes.py` must know the
-    step's function.
+    """A plan's first step, with its `review` as HTML, and as `text` with one term a line. If it
+    `hasMore`, the script asks for the plan again once the step is done, with these `fields`
+    changed. `web/outcomes.py` must know the step's function.
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
-    step = plan.steps[0]
-    notices = await site_of(request).notices.terms(plan.invests_in) if plan.invests_in else []
-    repeated = plan.done_before and f"Warning: {plan.done_before}"
-    lines = repeated, *notices, *plan.terms, *(each.text for each in plan.steps), *plan.later
+    site, step = site_of(request), plan.steps[0]
+    notices = await site.notices.terms(plan.invests_in, plan.party) if plan.invests_in else []
+    repeated = [f"Warning: {plan.done_before}"] if plan.done_before else []
+    terms = [_listed(term) for term in (*repeated, *notices, *plan.terms) if term]
+    review = Review.of(replace(plan, terms=terms))
     return wallet_answer(
         to=step.to,
         data=to_hex(step.data),
-        text="\n".join(_listed(line) for line in lines if line),
+        text="\n".join([*terms, *(each.text for each in plan.steps), *plan.later]),
+        action=step.text,
+        review=site.render("review.html", review=review, plan=plan),
+        risks=[risk.term for risk in review.risks],
         isApproval=step.is_approval,
         hasMore=step.is_approval or bool(plan.later or fields),
         fields=fields,

@@ -3,7 +3,7 @@
 /* Explains each term of /glossary where it first appears on the page: on hover, focus and tap. A term's `data-match` is
    the regular expression that finds it. */
 (async () => {
-  const SKIPPED = 'a, button, label, summary, select, h1, code, svg, thead, dfn, [role="tooltip"], [hidden], .claim, .unseen, .unscripted, .conversation, blockquote, details:not([open])';
+  const SKIPPED = 'a, button, label, summary, select, h1, code, svg, thead, dfn, .card, .head, .intro, .ticket, .checks, .notice, [role="tooltip"], [hidden], .claim, .unseen, .unscripted, .conversation, blockquote, details:not([open])';
   const main = document.querySelector('main');
   if (location.pathname === '/glossary') return;
   const html = await fetch(document.currentScript.dataset.source).then((answer) => answer.text(), () => '');
@@ -32,10 +32,13 @@
   };
 
   const mark = () => {
-    const left = new Set(terms), walker = document.createTreeWalker(main, NodeFilter.SHOW_TEXT), texts = [];
+    // A reader sees one pane at a time, so each has its own first uses.
+    const left = new Map(), walker = document.createTreeWalker(main, NodeFilter.SHOW_TEXT), texts = [];
     while (walker.nextNode()) if (walker.currentNode.data.trim() && !walker.currentNode.parentElement.closest(SKIPPED)) texts.push(walker.currentNode);
     for (const node of texts) {
-      const parts = split(node.data, left);
+      const pane = node.parentElement.closest('.pane');
+      if (!left.has(pane)) left.set(pane, new Set(terms));
+      const parts = split(node.data, left.get(pane));
       if (parts.length === 1) continue;
       // One element for one node, so that a grid keeps its cells.
       const standIn = document.createElement('span');

@@ -11,7 +11,7 @@ const wallet = (() => {
   const BUSY = ['asking', 'signing', 'sent'];
   const SHARE_DECIMALS = 6;
   const UNKNOWN_CHAIN = 4902;
-  const TYPING_MS = 150, NO_HASH = `0x${'0'.repeat(64)}`, NOBODY = `0x${'0'.repeat(40)}`;
+  const NO_HASH = `0x${'0'.repeat(64)}`;
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
   const FOR_OTHERS = { claim: 'Claim', refund: 'Refund' };
@@ -77,8 +77,6 @@ const wallet = (() => {
 
   /* Places: parts of the page with buttons and a status line. */
 
-  const isWarning = (line) => line.startsWith('Warning');
-
   /** The server's times, as the pages write them. */
   const withDays = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d UTC)/g, (written, day, time) => {
     const [, date, month, year] = new Date(day).toUTCString().split(' ');
@@ -87,9 +85,8 @@ const wallet = (() => {
 
   const show = (place, state, text, more = []) => {
     place.dataset.state = state;
-    const lines = withDays(text).split('\n');
-    place.querySelector('[role="status"]').replaceChildren(...lines.length === 1 ? lines.filter(Boolean)
-      : lines.map((line) => element('span', { className: isWarning(line) ? 'warning' : '', textContent: `${line}\n` })));
+    place.querySelector('[role="status"]').textContent = withDays(text);
+    if (text && place.matches('[popover]:not(:popover-open)')) place.showPopover();
     const earlier = place.querySelector('.more');
     if (earlier?.contains(document.activeElement)) place.querySelector('.button:not([hidden])')?.focus();
     earlier?.remove();
@@ -148,7 +145,7 @@ const wallet = (() => {
     );
   };
 
-  /* The connected account, in the strip below the navigation. */
+  /* The connected account, behind the button in the page's head. */
 
   const strip = document.querySelector('.account');
   const address = () => stored('account')?.address;
@@ -175,6 +172,8 @@ const wallet = (() => {
     if (account?.address !== address()) return;
     part('status').textContent = status?.text ?? '';
     part('kyc').hidden = part('admission').hidden = Boolean(status?.isAdmitted);
+    document.querySelector('.purse').textContent = `Wallet ${status?.dollars.slice(0, -3) ?? ''}`.trim();
+    document.dispatchEvent(new Event('account'));
     showOwnView();
   };
 
@@ -237,13 +236,27 @@ const wallet = (() => {
   /** The attempt that each place on the page shows. An earlier one may still wait for its wallet. */
   const attempts = new WeakMap();
 
-  /** Ends the review that a place shows, if its form has changed. */
-  const reviews = new WeakMap();
   const fieldsOf = (form) => Object.fromEntries(new FormData(form));
+
+  /** Shows the server's review (review.html) in front of the page; says whether the visitor agrees. */
+  const isAgreed = (html) => new Promise((answer) => {
+    const dialog = element('dialog', { className: 'review', innerHTML: html });
+    dialog.setAttribute('aria-labelledby', 'review-title');
+    dialog.addEventListener('close', () => {
+      dialog.remove();
+      answer(dialog.returnValue === 'sign');
+    });
+    document.body.append(dialog);
+    dialog.showModal();
+    // Reading starts at the amount, and a held Enter key signs nothing.
+    dialog.tabIndex = -1;
+    dialog.focus();
+    dialog.scrollTop = 0;
+  });
 
   /** Does a job: `kind` is the server's route that prepares it, with `clusters` and `fields`. Optionally
       `prepare(account)` returns more fields, `onSent()` runs after each signature, and `onDone(account)` at the end.
-      A job from a `form` is not signed if that has changed. `resumed` is the step that was under way before a reload. */
+      `form` is where the fields came from. `resumed` is the step that was under way before a reload. */
   const start = async (place, job) => {
     const attempt = {};
     let owner = pageOwner, { earlier } = job, provider, isTestAccount;
@@ -302,19 +315,12 @@ const wallet = (() => {
       );
     };
 
-    /** A wallet shows only a call's data, so the page shows the terms and asks. Warnings must be acknowledged. */
-    const review = (text) => new Promise((agree, decline) => {
-      const isChanged = () => job.form && JSON.stringify(fieldsOf(job.form)) !== JSON.stringify(job.fields);
-      const endIfChanged = () => isChanged() && !decline(new Halt('You changed the form, so nothing was sent. Review it again.'));
-      const box = element('input', { type: 'checkbox', required: true }), read = element('label', { className: 'choice' });
-      const warnings = text.split('\n').filter(isWarning).length;
-      read.append(box, `I have read the ${warnings > 1 ? 'warnings' : 'warning'}, and want to go on.`);
-      const sign = buttonOf([isTestAccount ? 'Sign with the test account' : 'Confirm', () => endIfChanged() || ((!warnings || box.reportValidity()) && agree())]);
-      sign.className = 'button';
-      reviews.set(place, endIfChanged);
-      say('confirming', text, [...warnings ? [read] : [], sign, buttonOf(['Cancel', () => decline(new Halt('Nothing was sent.'))])]);
-      (warnings ? box : sign).focus();
-    });
+    /** A wallet shows only a call's data, so the page shows the terms and asks. Risks must be accepted. */
+    const review = async (step) => {
+      say('confirming', '');
+      if (!await isAgreed(step.review)) throw new Halt('Nothing was sent.');
+      say('asking', 'One moment.');
+    };
 
     /** The wallet has a node of its own. Without the last step's block, it predicts that the next one fails. */
     const catchUp = async (block) => {
@@ -325,19 +331,22 @@ const wallet = (() => {
 
     const named = (hash) => ['Transaction ', element('code', { className: 'hash', textContent: hash })];
 
-    /** What became of a step. The server also finds it under another hash, in the blocks after `since`. */
-    const follow = async ({ to, data }, hash, since) => {
+    const dismissal = (label) => element('button', { className: 'link', type: 'button', textContent: label, onclick: () => { attempt.isDismissed = true; } });
+
+    /** What became of a step. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
+    const follow = async ({ to, data }, hash, { since, sender, nonce }) => {
       const sentAt = performance.now();
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
-        const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since })}`).catch(() => ({}));
+        const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`).catch(() => ({}));
+        if (outcome.isCancelled) throw new Halt('You cancelled it in your wallet. Only the network fee was paid.');
         if (outcome.block) return outcome;
         since = outcome.since ?? since;
         if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && hash !== NO_HASH) {
-          say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', named(hash));
+          say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', [...named(hash), dismissal('Stop watching')]);
         }
         await pause(wait);
       }
-      throw new Halt(attempt.isDismissed ? 'Then nothing was sent.' : 'The network has not confirmed it within an hour. Look in your wallet before you send it again: it can still happen.');
+      throw new Halt(attempt.isDismissed && hash === NO_HASH ? 'Then nothing was sent.' : 'The network has not confirmed it. Look in your wallet before you send it again: it can still happen.');
     };
 
     /** Signs step after step; returns the last one's outcome. */
@@ -345,22 +354,19 @@ const wallet = (() => {
       const query = new URLSearchParams({ clusters: job.clusters ?? '', ...job.fields, ...await job.prepare?.(owner) });
       const seen = new Set();
       for (let last = null, outcome = { block: 0 }; ;) {
-        const [step, newest] = await Promise.all([
-          ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
-            throw await withAdmission(place, owner, error, job, again());
-          }),
-          ask(`/portfolio/${owner}/newest-block`),
-        ]);
+        const step = await ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
+          throw await withAdmission(place, owner, error, job, again());
+        });
         // A wallet that answers an earlier attempt late must not get a second transaction.
         if (!isShown()) return null;
         if (step.data === last?.data && step.to === last.to && !step.isApproval) throw new Halt('The server does not see your last transaction yet. Try again in a moment.');
         // The first review covers the later steps, unless they bring a new warning.
-        const warnings = step.text.split('\n').filter(isWarning);
-        if ((!last && !job.earlier) || !warnings.every((line) => seen.has(line))) await review(step.text);
-        for (const line of warnings) seen.add(line);
-        say('signing', isTestAccount ? 'Signing.' : `${step.text}\nCheck this in your wallet and sign. Nothing is sent before you do.`);
-        const since = Math.max(newest.block, outcome.block);
-        const remember = (hash) => underWay({ step, hash, since, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
+        if ((!last && !job.earlier) || !step.risks.every((risk) => seen.has(risk))) await review(step);
+        for (const risk of step.risks) seen.add(risk);
+        const newest = await ask(`/portfolio/${from}/newest-block`);
+        say('signing', isTestAccount ? 'Signing.' : `${step.action}\nCheck this in your wallet and sign. Nothing is sent before you do.`);
+        const watch = { since: Math.max(newest.block, outcome.block), sender: from, nonce: newest.nonce };
+        const remember = (hash) => underWay({ step, hash, watch, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
         remember(NO_HASH);
         const hash = await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
         remember(hash);
@@ -368,7 +374,7 @@ const wallet = (() => {
         job.onSent?.();
         say('sent', !step.hasMore ? 'Sent. It is done as soon as the network confirms it. You can close this page.'
           : isTestAccount ? 'Sent. The next step follows.' : 'Sent. Once the network has confirmed it, your wallet asks you to sign once more.', named(hash));
-        outcome = await follow(step, hash, since);
+        outcome = await follow(step, hash, watch);
         for (const [name, value] of Object.entries(step.fields)) query.set(name, value);
         if (!step.hasMore || !outcome.hasSucceeded) return outcome;
         if (!step.isApproval) earlier = [earlier, outcome.text].filter(Boolean).join('\n');
@@ -380,7 +386,7 @@ const wallet = (() => {
     const finish = async (outcome, text, links) => {
       underWay(null);
       say(outcome.hasSucceeded ? 'done' : 'failed', outcome.hasSucceeded ? text : `The transaction failed, and nothing was paid. ${outcome.text}`, [...named(outcome.hash), ...links.map(buttonOf)]);
-      if (outcome.hasSucceeded && job.form?.matches('.ticket')) job.form.elements.amount.value = '';
+      if (outcome.hasSucceeded && job.form?.closest('.ticket')) job.form.querySelector('.field input').value = '';
       showAccount();
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
     };
@@ -392,10 +398,9 @@ const wallet = (() => {
     ];
 
     /** Shows what became of a step from before a reload. Later steps are not sent unasked. */
-    const resume = async ({ step, hash, since }) => {
-      const dismiss = element('button', { className: 'link', type: 'button', textContent: 'I did not sign it', onclick: () => { attempt.isDismissed = true; } });
-      say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.text.split('\n').at(-1)}`, hash === NO_HASH ? [dismiss] : named(hash));
-      const outcome = await follow(step, hash, since);
+    const resume = async ({ step, hash, watch }) => {
+      say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.action}`, hash === NO_HASH ? [dismissal('I did not sign it')] : [...named(hash), dismissal('Stop watching')]);
+      const outcome = await follow(step, hash, watch);
       const text = step.isApproval ? 'Only the approval was sent, which moves no money. Start again to go on.'
         : `${outcome.text}${step.hasMore ? '\nThe steps after it were not sent.' : ''}`;
       await finish(outcome, text, nextLinks());
@@ -443,7 +448,7 @@ const wallet = (() => {
     }
   };
 
-  const placeOf = (part) => part.closest('.claim, .account');
+  const placeOf = (part) => part.closest('.claim, .account') ?? document.getElementById(part.dataset.place);
   const isBusy = (part) => BUSY.includes(placeOf(part).dataset.state);
   const begin = (part, job) => { if (!isBusy(part)) start(placeOf(part), job); };
 
@@ -477,31 +482,15 @@ const wallet = (() => {
     begin(form, { kind: sign, clusters, form, fields: fieldsOf(form) });
   });
 
-  /** The total of an order ticket, while it is typed. */
-  const showTotal = async (form) => {
-    const fields = fieldsOf(form), output = form.querySelector('output');
-    const isCurrent = () => JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
-    await pause(TYPING_MS);
-    if (!isCurrent()) return;
-    const query = new URLSearchParams({ clusters: form.dataset.clusters, ...fields, since: new URLSearchParams(location.search).get('since') ?? '' });
-    const text = fields.amount && await ask(`/portfolio/${address() ?? NOBODY}/quote?${query}`).then((quote) => quote.text, wordsOf);
-    if (isCurrent()) output.textContent = text;
-  };
-  document.addEventListener('input', ({ target: { form } }) => {
-    if (form?.matches('.ticket')) showTotal(form);
-    if (form?.dataset.sign && placeOf(form).dataset.state === 'confirming') reviews.get(placeOf(form))?.();
-  });
-  document.addEventListener('renewed', () => document.querySelectorAll('.ticket').forEach(showTotal));
-
   addEventListener('load', () => {
     showOwnView();
     const resumed = underWay();
-    if (!resumed || Date.now() - resumed.at > GIVE_UP_MS) return;
+    if (!resumed?.watch || Date.now() - resumed.at > GIVE_UP_MS) return;
     const part = resumed.path === location.pathname && document.getElementById(resumed.anchor);
     const place = part && (part.matches('.claim') ? part : part.querySelector(`.claim:has([data-sign="${resumed.kind}"])`));
     start(place || strip, { kind: resumed.kind, earlier: resumed.earlier, resumed });
   });
   showAccount();
 
-  return { Halt, address, ask, begin, element, isBusy, pause, refuse, show, stored };
+  return { Halt, address, ask, begin, element, fieldsOf, isBusy, pause, refuse, show, stored, wordsOf };
 })();

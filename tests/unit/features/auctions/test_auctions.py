@@ -24,9 +24,9 @@ def enforced(terminal, owned, life, get, relayer, holder):
     line = "auction enforce 1 --amount 50000"
     life.give_usd(relayer, 50_000 * USD)
     assert "no loan of cluster 1 is in default" in terminal.refused(line, relayer)
-    assert "in default" not in get("/cluster/1")[0].text
+    assert "1 is in default" not in get("/cluster/1")[0].text
     days_later(70)
-    assert "A loan of this cluster is in default" in get("/cluster/1")[0].text
+    assert "Loan 1 is in default" in get("/cluster/1")[0].text
     assert "Its agent can" in terminal.refused(line, holder)
     assert "below the floor, and cannot win" in terminal.run(f"{line} --dry-run", relayer).stderr
     assert "You lead with $50,000.00" in terminal.ok(line, relayer)

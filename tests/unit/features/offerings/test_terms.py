@@ -32,7 +32,9 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
 
     assert viewed["terms"] == terms
     for term in terms:
-        written = text_of(filters.sentence(f"{term['name']} {term['text']}"))
+        # The page does not number the promises.
+        name = term["name"].lstrip("0123456789. ")
+        written = text_of(filters.sentence(f"{name} {term['text']}"))
         assert written in page[: page.rindex("Subscribe")]
         assert asked.stderr.count(f"{term['name']}: {term['text']}") == 1
     assert "only after the holders’ yes" in wallet.json()["text"]
@@ -47,8 +49,9 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
         ("Escrow", "50.00 % of your money leaves the escrow"),
     ):
         assert words in texts[name]
-    assert "Lock-up up to 1 Jan 2031" in first_page
-    assert "or 50% of your money back" in first_page
+    assert "Shares are locked" in first_page
+    assert "cannot sell before 1 Jan 2031" in page
+    assert "The supplier gets 50 % in advance, which can be lost." in page
 
 
 async def test_forecast__fixed_with_the_terms__is_in_them_and_served_by_its_hash(

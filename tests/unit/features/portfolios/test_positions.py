@@ -13,7 +13,7 @@ from rich.console import Console
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.cli.console.investor_verbs import InvestorConsole
 from rackstream.features.loans.reader.loans import LentReading
-from rackstream.features.portfolios.positions import Default
+from rackstream.features.portfolios.positions import Default, Position, PositionKind
 from tests.support.marketplace import FUNDS, open_marketplace
 from tests.support.scenario import SHARE, USD, current_epoch
 from tests.support.share_loans import (
@@ -158,13 +158,30 @@ def test_default__quarter_of_a_junior_loan__gets_its_part_of_what_the_senior_lea
     assert Default({"senior": 100, "junior": 200}, 0, 0).covered_down(lent, hardware) == covered
 
 
-def test_gain__shares_came_by_a_transfer__is_unknown(console, place):
-    place.share.transfer(place.ben, 100 * SHARE, sender=place.ada)
+def test_gain__gift_of_dust__stays_also_after_the_sale(console, place):
+    _, ask = place.post(place.ada)
+    _, bid = place.post(place.cy, is_sale=False, price_usd6=29 * USD)
+    place.approve_all(place.ben)
+    place.market.take(ask, 100 * SHARE, sender=place.ben)
+    before = console["portfolio"](place.ben)["total"]["gainUsd6"]
+
+    place.share.transfer(place.ben, 1, sender=place.ada)
 
     view = console["portfolio"](place.ben)
-
     assert view["total"]["gainUsd6"] is None
-    assert "100 shares came by a transfer: the cost is unknown." in view["positions"][0]["notes"]
+    assert view["total"]["knownGainUsd6"] == pytest.approx(before, abs=USD // 100)
+    note = "Gain without 0.000001 shares transferred in."
+    assert note in view["positions"][0]["notes"]
+    place.market.take(bid, 100 * SHARE + 1, sender=place.ben)
+    assert console["portfolio"](place.ben)["total"]["knownGainUsd6"] == -140 * USD
+
+
+@pytest.mark.parametrize(("transferred", "book", "gain"), [(100, 2_400, 200), (-25, 900, 150)])
+def test_gain__large_transfer__is_that_of_the_other_shares(transferred, book, gain):
+    """100 shares were bought at 10, and are worth 12."""
+    position = Position(PositionKind.SHARES, 1, 1_000, 0, 0, book, 0)
+
+    assert position.without_transfers(100, transferred).known_gain_usd6 == gain
 
 
 def test_rent__in_the_console__is_in_the_portfolio(console, place, output):

@@ -90,7 +90,7 @@ def test_order__a_cheaper_offer_appears_after_the_review__makes_the_reviewed_tra
                 query |= step["fields"]
                 place.post(place.cy, price_usd6=USD, salt=chain.blocks.height)
 
-    assert "buy 110 shares for $3,350.00" in asyncio.run(order())
+    assert "get 110 shares for $3,350.00" in asyncio.run(order())
     assert place.share.balanceOf(place.ben) == 110 * SHARE
 
 

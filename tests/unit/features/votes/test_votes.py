@@ -102,7 +102,7 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
         "/v1/clusters/1/offers",
         "/v1/clusters/1/loans",
         f"/portfolio/{other_holder}/post-offer?clusters=1&side=buy&shares=1&price=100",
-        *(f"/cluster/1/{page}" for page in ("market", "loans", "offering")),
+        *(f"/cluster/1{page}" for page in ("", "/loans", "/offering")),
     )
     promises = offering.json()["promises"]
 

@@ -8,12 +8,13 @@ from pathlib import Path
 
 from rackstream.chain import roles
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import SHARE, LocalCluster, cluster_of, opened_of
+from rackstream.dev.localnet.cluster_setup import PRICE, SHARE, LocalCluster, cluster_of, opened_of
 from rackstream.dev.localnet.dev_accounts import REGISTRAR, Account, account
 from rackstream.dev.localnet.local_financing import SUBSCRIPTIONS
 from rackstream.dev.localnet.setup import inference, platform
 from rackstream.dev.localnet.setup.actors import Actors
 from rackstream.dev.localnet.setup.offering import OfferingSetup
+from rackstream.domain.payments.prices import Price
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.shares import plans as shares
@@ -33,6 +34,7 @@ async def open_cluster(
     is_repeated: bool,
     until_ms: int = UINT64_MAX,
     deliver_by: int | None,
+    token_price: Price = PRICE,
     fleet: Path,
     upstream_url: str,
     on_step: Callable[[str], None],
@@ -77,7 +79,7 @@ async def open_cluster(
     on_step("funding the customers")
     await inference.fund_customers(actors)
     on_step("setting up inference payments")
-    await inference.sell_toy_model(actors, cluster_id, fleet, upstream_url)
+    await inference.sell_toy_model(actors, cluster_id, token_price, fleet, upstream_url)
     first_epoch = (await actors.platform.cluster(cluster_id)).first_epoch
     opened = opened_of(actors.platform.deployment, gpus, cluster, first_epoch)
     return replace(opened, financing=financing)

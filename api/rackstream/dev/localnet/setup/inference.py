@@ -9,7 +9,6 @@ from rackstream.dev.localnet.cluster_setup import (
     CUSTOMER_FUNDS_USD6,
     INFERENCE_FUNDS_USD6,
     MODEL,
-    PRICE,
     ROYALTY_BPS,
     SLOTS,
     YEAR_SECONDS,
@@ -45,13 +44,15 @@ async def authorise(actors: Actors, payer: Account, key: Account, limit_usd6: in
     await actors.run(payer, payments.authorise, key.address, gateway, limit_usd6, until)
 
 
-async def sell_toy_model(actors: Actors, cluster_id: ClusterId, fleet: Path, url: str) -> None:
+async def sell_toy_model(
+    actors: Actors, cluster_id: ClusterId, price: Price, fleet: Path, url: str
+) -> None:
     """Register the n-gram model with its royalty, and write its server and price to `fleet`."""
     owner = dev_accounts.MODEL_OWNER
     if await find_model(actors.platform, owner.address, MODEL) is None:
         await actors.run(owner, payments.register_model, MODEL, ROYALTY_BPS)
     operator = dev_accounts.account(dev_accounts.OPERATOR)
-    signed = await sign_quote(actors, operator, cluster_id, MODEL, PRICE, owner.address)
+    signed = await sign_quote(actors, operator, cluster_id, MODEL, price, owner.address)
     server = fleet_file.Server(cluster_id, url, SLOTS, {MODEL: MODEL}, MODEL)
     fleet_file.put_quote(fleet, signed, server)
 

@@ -24,6 +24,9 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address
 HOURS = 29 * 24
 """The lifetime of the offers."""
 
+SECOND_RENT_USD6 = 1_600_000
+"""The price of a GPU-hour in the second cluster, for its customers and in its offer."""
+
 _MAX_SHARES = 100_000
 """Whole shares of one offer, so that the seller of a small cluster has enough for two."""
 
@@ -43,8 +46,10 @@ class _Market:
     rent_usd6: int
 
 
-async def fund_maker(actors: Actors) -> None:
-    """Admit and fund the account that bids for shares and lends against them."""
+async def fund_traders(actors: Actors) -> None:
+    """Fund the holder that the guides buy with. Admit and fund the account that bids for shares
+    and lends against them."""
+    await actors.fund(dev_accounts.HOLDERS[0], 10_000 * USD)
     await actors.admit(_MAKER)
     await actors.fund(_MAKER, _MAKER_FUNDS_USD6)
 
@@ -64,7 +69,7 @@ async def post_offers(actors: Actors, first: LocalCluster, second_id: int) -> in
             max(gpus // 3, 1),
             2_350_000,
         ),
-        _Market(second_id, 10 * USD, other, other, 4, 1_100_000),
+        _Market(second_id, 10 * USD, other, other, 4, SECOND_RENT_USD6),
     ):
         with suppress(Conflict, TransactionRefused, ContractReverted):
             await _post(actors, market)

@@ -38,8 +38,6 @@ from rackstream.types import ClusterId
 
 SECOND_GPUS, SECOND_IDLE_WATTS, SECOND_MAX_WATTS = 8, 60, 400
 SECOND_FAMILY = "GH100"
-SECOND_PRICE_USD6 = 2_750_000
-"""The price of a leased H100-hour that was busy: $1.10 at 40 % utilisation."""
 SECOND_HOLDERS = {dev_accounts.SECOND_OPERATOR: 6_000, dev_accounts.HOLDERS[2]: 3_600}
 """Whole shares, of $10 each."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.plan import NEXT_BLOCK, Plan
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import Conflict
@@ -19,6 +19,7 @@ from rackstream.features.loans.messages.loans import (
     describe_terms,
     loan_warnings,
 )
+from rackstream.features.loans.messages.returns import lending_facts
 from rackstream.features.loans.reader.loans import read_lent, read_loans
 from rackstream.features.loans.reader.vehicles import facilities_of, facility_of, offered_vehicle_of
 from rackstream.features.offerings.messages import holding_rule
@@ -91,6 +92,10 @@ async def fund(
             *loan_warnings(reading, rank),
         ],
         invests_in=[cluster_id],
+        party="lenders",
+        summary=Summary(
+            f"Lend to cluster {cluster_id}", usd6, lending_facts(reading.loans[rank - 1], usd6)
+        ),
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Summary
 from rackstream.features.offerings.delivery_risks import read_share_warnings
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import ShareLoanId
@@ -70,6 +70,8 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         approval=approval,
         terms=await read_share_warnings(context.platform, loan.cluster_id),
         invests_in=[loan.cluster_id],
+        party="holders",
+        summary=Summary(f"Buy collateral of cluster {loan.cluster_id}", total, [("Terms", text)]),
         done_before=done_before,
     )
 

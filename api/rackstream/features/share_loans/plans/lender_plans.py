@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Summary
 from rackstream.features.offerings.delivery_risks import read_share_warnings
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import (
@@ -84,6 +84,12 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
         terms=await read_share_warnings(context.platform, offer.cluster_id),
         done_before=next(same, None),
         invests_in=[offer.cluster_id],
+        party="holders",
+        summary=Summary(
+            f"Offer loans against shares of cluster {offer.cluster_id}",
+            offer.amount_usd6,
+            [("Terms", words.describe_offer(offer))],
+        ),
     )
 
 

@@ -1,0 +1,23 @@
+"""What a deposit to a loan brings back, if the loan keeps to its table."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rackstream.features.loans.reader.loans import LoanReading
+from rackstream.formatting import cents, counted, percent
+from rackstream.types import BPS
+
+
+def back_usd6(loan: LoanReading, usd6: int) -> int:
+    """Principal and interest, without the interest until repayment begins."""
+    service = replace(loan.service, lent_usd6=usd6)
+    return sum(instalment.amount_usd6 for instalment in service.instalments())
+
+
+def lending_facts(loan: LoanReading, usd6: int) -> list[tuple[str, str]]:
+    months = counted(len(loan.service.table), "month")
+    return [
+        ("Interest", f"{percent(loan.state.terms.rate_bps, BPS)} a year"),
+        ("You get, if repaid", f"{cents(back_usd6(loan, usd6))} over {months}"),
+    ]

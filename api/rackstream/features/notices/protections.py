@@ -1,0 +1,133 @@
+"""Answers five questions about a cluster. It reads nothing.
+
+Are the GPUs attested? Does the party have the promises? Does the income match the GPUs' work? Who
+is paid first? Can the party get out? A check that cannot be made is shown as not made.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Literal
+
+from rackstream.chain.plan import Party
+from rackstream.domain.attestation.promise import Level
+from rackstream.domain.revenue.income_check import IncomeCheck, Result
+from rackstream.features.clusters.reader.assurance import Assurance
+from rackstream.features.loans.reader.loans import LoansReading
+from rackstream.features.offerings.reader.offerings import OfferingReading
+from rackstream.formatting import dollars, utc
+
+Topic = Literal["gpus", "rights", "income", "rank", "exit"]
+
+
+class Standing(StrEnum):
+    """CAUTION and WARNING both mean that a protection is missing. WARNING is the graver."""
+
+    WARNING = "warning"
+    CAUTION = "caution"
+    PROTECTED = "protected"
+
+
+@dataclass(frozen=True, slots=True)
+class Protection:
+    """One answer. `title` has a few words and no full stop."""
+
+    topic: Topic
+    standing: Standing
+    title: str
+    text: str
+
+    def term(self, cluster_id: int) -> str:
+        """The answer as a term of a plan, in the form that `Review` sorts."""
+        return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
+
+
+def of_gpus(assurance: Assurance) -> Protection:
+    if assurance.level is Level.DECLARED:
+        title, text = "GPUs only declared", "Nothing proves that they exist."
+    elif assurance.level is Level.PROMISED:
+        title, text = "GPUs not attested yet", "Their chips have not had to sign so far."
+    elif assurance.is_simulated:
+        title, text = "GPU proof is simulated", "This test chain accepts simulated chips."
+    elif assurance.ends_at:
+        title, text = "GPU proof will end", f"The chips sign only until {utc(assurance.ends_at)}."
+    else:
+        return Protection("gpus", Standing.PROTECTED, "GPUs attested", "The chips sign every hour.")
+    return Protection("gpus", Standing.CAUTION, title, text)
+
+
+def of_rights(offering: OfferingReading | None, party: Party) -> Protection:
+    if offering is None:
+        text = "It can raise costs or retire the cluster. Owners have no vote and no promises."
+        return Protection("rights", Standing.WARNING, "The issuer decides alone", text)
+    who = "Owners" if party == "holders" else "Lenders"
+    promises = getattr(offering.promises, party)
+    if any(term.name.startswith(("Lacks promise", "Unknown rules")) for term in promises):
+        text = "This cluster’s contracts do not keep all of today’s promises."
+        return Protection("rights", Standing.WARNING, f"{who} lack some rights", text)
+    text = (
+        "Costs are capped. A sale needs their vote, or a default."
+        if party == "holders"
+        else "The largest lender can force a sale after a default."
+    )
+    return Protection("rights", Standing.PROTECTED, f"{who} have rights", text)
+
+
+def of_unbuilt(offering: OfferingReading | None) -> Protection:
+    """The answer about income before the cluster is live."""
+    text = "No income is measured."
+    if offering and (bps := offering.terms.on_order_bps):
+        text = f"The supplier gets {bps / 100:g} % in advance, which can be lost."
+    return Protection("income", Standing.CAUTION, "Not running yet", text)
+
+
+def of_income(check: IncomeCheck | None) -> Protection:
+    """`check` is None while the payments are being read."""
+    if check and check.result is Result.MATCHES:
+        text = "It is near what the GPUs’ work is worth."
+        return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
+    if check and check.result is Result.LOW:
+        text = "It is far below what the GPUs’ work is worth."
+        return Protection("income", Standing.WARNING, "Income is low", text)
+    standing = Standing.WARNING if check and check.is_warning else Standing.CAUTION
+    return Protection("income", standing, "Income not checked", "The operator could withhold some.")
+
+
+def of_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> Protection:
+    if party == "lenders":
+        text = "Only running costs and more senior loans come first."
+        return Protection("rank", Standing.PROTECTED, "Paid before owners", text)
+    text = "A default can force a sale."
+    if loans and loans.financing.debt_usd6:
+        title = f"Lenders are paid {dollars(loans.financing.debt_usd6, decimals=0)} first"
+    elif loans and loans.loans and not loans.financing.lent_usd6:
+        title = "Lenders may be paid first"
+    elif has_tranches and not loans:
+        title, text = "Lenders are paid first", "Their terms are unknown."
+    else:
+        text = "Only running costs and the reserve come first."
+        return Protection("rank", Standing.PROTECTED, "No loan is paid first", text)
+    return Protection("rank", Standing.CAUTION, title, text)
+
+
+def of_exit(
+    offering: OfferingReading | None, party: Party, lock_ups: Sequence[int], *, awaits_gpus: bool
+) -> Protection:
+    """`lock_ups` has the Unix second until which each locked class of investor cannot sell."""
+    if party == "lenders":
+        title, text = "No early withdrawal", "Income repays you over the loan’s whole term."
+    elif lock_ups:
+        title, text = (
+            "Shares are locked",
+            f"Some investors cannot sell before {utc(max(lock_ups))}.",
+        )
+    elif awaits_gpus:
+        title, text = "Shares are locked", "They cannot be sold before the GPUs are accepted."
+    elif offering is None:
+        title, text = "The issuer can block sales", "It can shut out buyers after 7 days’ notice."
+    else:
+        text = "You can sell whenever you find a buyer."
+        return Protection("exit", Standing.PROTECTED, "No lock-up", text)
+    return Protection("exit", Standing.CAUTION, title, text)

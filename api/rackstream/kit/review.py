@@ -1,0 +1,74 @@
+"""Sorts a plan's terms for the person who signs it. Pages, commands and the console show the same.
+
+A term's first word says what it is. "Warning" is a grave risk, "Caution" an ordinary one, and
+"Protected" a check that the cluster passes. A promise that a cluster lacks is a grave risk too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from rackstream.chain.plan import Plan, Summary
+from rackstream.formatting import cents
+
+_RISK: Final = re.compile(
+    r"(Cluster [\d and]+\. )?(Warning: |Caution: |Lacks promise|Unknown rules)"
+)
+_TITLED: Final = re.compile(r"\w+: (Cluster \d+): ([^.]+)\. (.*)", re.DOTALL)
+
+
+class Point(NamedTuple):
+    """A risk or a protection, and the `term` that states it. The title can be empty."""
+
+    term: str
+    title: str
+    text: str
+
+    @property
+    def is_grave(self) -> bool:
+        return not self.term.startswith("Caution: ")
+
+
+@dataclass(frozen=True, slots=True)
+class Review:
+    """Every term of a plan is in `risks`, `protections` or `details`. Grave risks come first."""
+
+    summary: Summary | None
+    risks: Sequence[Point]
+    protections: Sequence[Point]
+    details: Sequence[str]
+
+    @classmethod
+    def of(cls, plan: Plan) -> Review:
+        """The plan's terms must include its clusters' notices and protections."""
+        risks, protections, details = list[Point](), list[Point](), list[str]()
+        names_cluster = len(set(plan.invests_in)) > 1
+        for term in plan.terms:
+            if _RISK.match(term):
+                risks.append(_point(term, names_cluster))
+            elif term.startswith("Protected: "):
+                protections.append(_point(term, names_cluster))
+            else:
+                details.append(term)
+        risks.sort(key=lambda risk: not risk.is_grave)
+        return cls(plan.summary, risks, protections, details)
+
+    def lines(self) -> Iterator[str]:
+        """All but the details, for a terminal."""
+        if self.summary:
+            yield f"{self.summary.title}: {cents(self.summary.usd6)}"
+            yield from (f"  {name}: {value}" for name, value in self.summary.facts)
+        if self.protections:
+            yield f"  Protected: {'; '.join(point.title for point in self.protections)}"
+        yield from (f"  {risk.term}" for risk in self.risks)
+
+
+def _point(term: str, names_cluster: bool) -> Point:
+    if titled := _TITLED.fullmatch(term):
+        cluster, title, text = titled.groups()
+        return Point(term, f"{cluster}: {title}" if names_cluster else title, text)
+    text = term.removeprefix("Warning: ")
+    return Point(term, "", text[:1].upper() + text[1:])

@@ -1,0 +1,60 @@
+"""Reads what a list shows of each cluster: its price, its return, its risks and its open loans."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from rackstream.features.clusters.outlook import Outlook
+from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.loans.reader.loans import LoanReading
+from rackstream.features.notices.notice import Notice
+from rackstream.features.notices.protections import Protection
+from rackstream.features.notices.reader import NoticeReader
+from rackstream.features.offerings.messages import OfferingPage
+from rackstream.features.outlooks.reader import OutlookReader
+from rackstream.features.trades.routes import priced_clusters
+from rackstream.features.trades.yields import PricedCluster
+from rackstream.kit.web.site import Site
+
+
+@dataclass(frozen=True)
+class Card:
+    """`loans` are those that take money now. `outlook` is None while it is being read."""
+
+    priced: PricedCluster
+    offering: OfferingPage | None
+    outlook: Outlook | None
+    notices: Sequence[Notice]
+    protections: Sequence[Protection]
+    loans: Sequence[LoanReading]
+    lenders_protections: Sequence[Protection]
+
+
+async def read_cards(
+    site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
+) -> list[Card]:
+    reader = site.get(NoticeReader)
+
+    async def read(priced: PricedCluster) -> Card:
+        cluster_id = priced.cluster.reading.id
+        offering, found, notices, protections, loans = await asyncio.gather(
+            reader.offerings.offering(reading, cluster_id),
+            site.get(OutlookReader).find(reading, cluster_id),
+            reader.of_cluster(reading, cluster_id),
+            reader.protections(reading, cluster_id),
+            reader.loans.loans(reading, cluster_id),
+        )
+        lendable = [loan for loan in loans.loans if loan.lendable_usd6] if loans else []
+        return Card(
+            priced,
+            OfferingPage(offering, priced.cluster, reading.block.time) if offering else None,
+            found.outlook if found else None,
+            notices,
+            protections,
+            lendable,
+            await reader.protections(reading, cluster_id, "lenders") if lendable else [],
+        )
+
+    return await asyncio.gather(*map(read, await priced_clusters(site, reading, clusters)))

@@ -1,0 +1,51 @@
+"""A connected wallet's own figures, which the scripts put into pages that all visitors share."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Final
+
+from fastapi import Request, Response
+
+from rackstream.domain.signing.codec import parse_address
+from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.offerings.terms import describe_class
+from rackstream.features.portfolios.positions import total_of
+from rackstream.features.portfolios.reader import PortfolioReader
+from rackstream.formatting import dollars, shares
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import since_block, site_of
+from rackstream.kit.web.wallet import parse_clusters, wallet_answer
+
+routes: Final = Routes(Path(__file__).parent)
+
+
+@routes.wallet("/account")
+async def get_account(request: Request, address: str) -> Response:
+    """The wallet's dollars and admission, for the head of every page and for tickets."""
+    account, platform = parse_address(address, "address"), site_of(request).platform
+    usd6, is_admitted, known = await asyncio.gather(
+        platform.stablecoin.balance_of(account),
+        platform.identity.can_receive(account),
+        platform.identity.attestation_of(account),
+    )
+    state = f"admitted as {describe_class(known)}" if is_admitted and known else "not admitted"
+    held = dollars(usd6)
+    return wallet_answer(text=f"{held}, {state}", dollars=held, isAdmitted=is_admitted)
+
+
+@routes.wallet("/position")
+async def get_position(request: Request, address: str, clusters: str) -> Response:
+    """The shares that the wallet can sell in one cluster, and its position there as HTML."""
+    site, owner = site_of(request), parse_address(address, "address")
+    reader = site.get(PortfolioReader)
+    reading = await site.get(ChainReader).since(since_block(request))
+    cluster_id = reading.known(parse_clusters(clusters)[0])
+    account = await reader.accounts.read(reading, owner)
+    own = [one for one in await reader.positions(reading, account) if one.cluster_id == cluster_id]
+    row = next((row for row in account.page.rows if row.cluster.reading.id == cluster_id), None)
+    share = await site.platform.share(cluster_id) if row else None
+    free = await share.read("availableBalanceOf", owner) if share else 0
+    html = site.render("position.html", owner=owner, positions=own, total=total_of(own), row=row)
+    return wallet_answer(shares=shares(free), position=html)

@@ -1,0 +1,108 @@
+"""From its offering to an auction, a person can decide on a cluster from one screen."""
+
+import asyncio
+
+import pytest
+from playwright.async_api import expect
+
+from tests.browser.conftest import Market
+from tests.browser.first_screen import MAIN_ACTION, check_first_screen, check_review
+from tests.browser.test_pages import check_looks
+from tests.support.borrowing import PRINCIPAL, offer_and_borrow
+from tests.support.oracle import ReporterGroup, let_name_reporters, reporter_keys
+from tests.support.owners import days_later, life  # noqa: F401
+from tests.support.recorded import record, records, terminal  # noqa: F401
+from tests.support.scenario import SHARE, USD
+
+# ruff: noqa: F811
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.fixture(scope="module")
+def offered(life, issuer, newcomer, transfer_agent, relayer, holder):
+    """Cluster 1 is offered. `holder` has shares of four others, which had no offering."""
+    found = offer_and_borrow(life, issuer, newcomer, transfer_agent, relayer, has_spare=True)
+    life.attest(holder, issuer)
+    for _ in range(4):
+        life.live_cluster([holder], [100 * SHARE])
+    life.give_usd(holder, 10_000 * USD)
+    return found
+
+
+@pytest.fixture(scope="module")
+def market(life, offered, record):
+    return Market(life, (offered.raised.share,) * 2, record.deployment)
+
+
+async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
+    open_page, offered, life, terminal, admin, oracle_admin, keeper, issuer, holder, relayer
+):
+    page = await open_page("/cluster/1/offering", reviews=True)
+    risks, portfolio = page.locator(".review .accept"), f"/portfolio/{holder.address}"
+
+    async def run(line, account):
+        await asyncio.to_thread(terminal.ok, line, account)
+
+    async def decide(name, path, amount):
+        await page.goto(path)
+        await check_first_screen(page, name, 300, ".head .big", MAIN_ACTION)
+        await check_looks(page, name)
+        await page.set_viewport_size({"width": 1280, "height": 800})
+        await page.locator(".field input").first.fill(amount)
+        await page.locator(MAIN_ACTION).click()
+        await check_review(page, f"{name}-review")
+        await check_looks(page, f"{name}-review")
+
+    await decide("offering", "/cluster/1/offering", "20")
+    await expect(risks).to_contain_text("Not running yet")
+
+    let_name_reporters(life.system, oracle_admin, admin)
+    keys = tuple(reporter_keys(4))
+    life.system.oracle.setReporters([key.address for key in keys], sender=oracle_admin)
+    offered.sell([holder, issuer], [1_000, 500])
+    offered.accept(ReporterGroup(life.system.oracle, keys, keeper))
+    offered.lend(PRINCIPAL // 2)
+    await decide("loan", "/cluster/1/loans", "1,000")
+    await expect(risks).to_contain_text("No early withdrawal")
+
+    await run("trade sell 1 --shares 200 --price 100 --hours 720", issuer)
+    await decide("cluster", "/cluster/1", "1,000")
+    await expect(page.locator(".review .huge")).to_have_text("$1,000.00")
+    await expect(risks).to_contain_text("Lenders are paid $50,0")
+    await expect(page.locator(".review .grave")).to_have_count(0)
+    await page.goto("/cluster/2")
+    await check_first_screen(page, "unprotected", 300, ".risks >> text=The issuer decides alone")
+    await page.goto(portfolio)
+    await expect(page.locator("#positions tbody tr")).to_have_count(5)
+    await check_first_screen(page, "portfolio", 250, ".worth .huge", ".hero .button")
+
+    life.give_usd(relayer, PRINCIPAL // 2)
+    await run(f"loan fund 1 --amount {PRINCIPAL // 2 // USD}", relayer)
+    days_later(70)
+    life.give_usd(relayer, 250_000 * USD)
+    await run("auction enforce 1 --amount 250000", relayer)
+    await run("trade sell 1 --shares 200 --price 90", issuer)
+    await decide("auction", "/cluster/1", "1,000")
+    await expect(risks).to_contain_text("Being auctioned")
+    await expect(page.locator(".review .button")).to_have_text("Buy anyway: $1,000.00")
+    for name, path in (
+        ("auction-loan", "/cluster/1/loans"),
+        ("auction-offering", "/cluster/1/offering"),
+    ):
+        await page.goto(path)
+        await check_first_screen(page, name, 300, ".head .big", ".notice h2")
+    await page.goto(portfolio)
+    await check_first_screen(page, "auction-portfolio", 250, ".worth .huge", ".notice .button")
+    await check_looks(page, "auction-portfolio")
+
+    coin, pay = life.system.stablecoin, page.locator(".notice .button")
+    before, label = coin.balanceOf(holder), await pay.inner_text()
+    await pay.click()
+    await expect(risks).to_contain_text("You do not get the")
+    await page.get_by_label("I accept").check()
+    await page.click(".review .button")
+    await expect(page.locator("#remedy .note")).to_contain_text("Nothing is sold.")
+    await expect(page.locator(".notice.alert")).to_have_count(0)
+    assert label == f"Pay ${(before - coin.balanceOf(holder)) / USD:,.2f}"
+    assert not offered.facility.isInDefault()

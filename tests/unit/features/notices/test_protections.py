@@ -1,0 +1,85 @@
+"""What protects an investor, on every surface, and the notices about a cluster's operation."""
+
+import pytest
+
+from rackstream.chain import roles
+from rackstream.domain.attestation.promise import Level
+from rackstream.domain.telemetry.figures import ClusterFigures
+from rackstream.features.clusters.reader.assurance import Assurance
+from rackstream.features.notices import messages, protections
+from tests.support.owners import deployment, get, life, owned  # noqa: F401
+from tests.support.scenario import SHARE, USD
+from tests.support.web import EXAMPLES, shape_of
+
+# ruff: noqa: F811
+
+
+def _standings(listed):
+    return {one["topic"]: one["standing"] for one in listed}
+
+
+def test_protections__cluster_without_an_offering__warn_everywhere(
+    owned, life, terminal, get, holder, other_holder
+):
+    life.live_cluster([holder], [100 * SHARE])
+    offered, bare, lent, page = get(
+        "/v1/clusters/1/protections",
+        "/v1/clusters/2/protections",
+        "/v1/clusters/1/protections?party=lenders",
+        "/",
+    )
+    shared = {"gpus": "caution", "income": "caution"}
+    assert shape_of(bare.json()) == shape_of(EXAMPLES["/v1/clusters/{id}/protections"])
+    assert [_standings(one.json()["protections"]) for one in (offered, bare, lent)] == [
+        shared | {"rights": "protected", "rank": "caution", "exit": "protected"},
+        shared | {"rights": "warning", "rank": "protected", "exit": "caution"},
+        shared | {"rights": "protected", "rank": "protected", "exit": "caution"},
+    ]
+    assert terminal.json("cluster view 2")["protections"] == bare.json()["protections"]
+    assert page.text.count("The issuer decides alone") == 1
+
+    sale = terminal.run("trade sell 2 --shares 50 --price 10", holder)
+    assert "decides alone" not in sale.stderr
+    life.give_usd(other_holder, 500 * USD)
+    asked = terminal.run("trade buy 2 --dollars 500 --dry-run", other_holder).stderr
+    last = asked.split("\n\n")[-1].splitlines()
+    assert last[:3] == [
+        "Buy shares of cluster 2: $500.00",
+        "  You get: 50 shares at $10.00",
+        "  Protected: No loan is paid first",
+    ]
+    assert last[3].startswith("  Warning: Cluster 2: The issuer decides alone.")
+
+
+@pytest.mark.parametrize(
+    ("assurance", "standing"),
+    [
+        (Assurance(Level.ATTESTED), "protected"),
+        (Assurance(Level.ATTESTED, is_simulated=True), "caution"),
+        (Assurance(Level.ATTESTED, ends_at=1_900_000_000), "caution"),
+        (Assurance(Level.PROMISED), "caution"),
+    ],
+)
+def test_of_gpus__only_real_lasting_proof__passes(assurance, standing):
+    assert protections.of_gpus(assurance).standing == standing
+
+
+def test_of_outage__newest_hours_are_down__says_since_when_until_they_recover():
+    def hours(*available):
+        return {n: ClusterFigures(1, 0, 1_000, part, 0, 0) for n, part in enumerate(available)}
+
+    (notice,) = messages.of_outage(1, hours(0, 1_000, 112, 0))
+
+    assert "available 5.6 % of the measured time since 1970-01-01 02:00 UTC" in notice.text
+    assert not list(messages.of_outage(1, hours(0, 0, 500)))
+
+
+def test_notices__operator_is_dismissed__say_so(owned, life, terminal, operator, issuer):
+    assert "Operator dismissed" not in terminal.ok("cluster view 1")
+
+    authority = life.system.authority
+    data = authority.revokeRole.encode_input(roles.over(roles.OPERATOR, 1), operator)
+    owned.consent(authority, data)
+    owned.raised.vehicle.act(authority, data, sender=issuer)
+
+    assert "Cluster 1: Operator dismissed" in terminal.ok("cluster view 1")
