@@ -28,6 +28,9 @@ foundry:
 test:
   number_of_accounts: 20
 
+console:
+  plugins: [rackstream.console.investor_verbs]  # its greeting
+
 # For `--network ethereum:local:http://127.0.0.1:8545`: an anvil that was started before.
 node:
   ethereum:

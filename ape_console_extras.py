@@ -7,6 +7,6 @@ from collections.abc import Callable, Mapping
 
 def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
     """Called by ape when a console opens: the names that it defines."""
-    from rackstream.cli.console.investor_verbs import InvestorConsole
+    from rackstream.console.investor_verbs import InvestorConsole
 
     return InvestorConsole().verbs()

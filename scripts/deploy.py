@@ -1,5 +1,36 @@
-"""`ape run deploy`, the old spelling of `rackstream platform deploy`."""
+"""Deploy Rackstream's contracts with ape.
 
-from rackstream.cli.legacy.run import old_command
+    ape run deploy                                                  # a rehearsal
+    ape run deploy --network ethereum:local:http://127.0.0.1:8545   # a running Anvil
+    ape run deploy --network https://rpc.example --account deployer --stablecoin 0x… --admin 0x… …
 
-cli = old_command("deploy")
+Run it again after an interruption: it continues from the record in `deployments/`.
+"""
+
+from tempfile import TemporaryDirectory
+
+import click
+from ape.api import ProviderAPI
+
+import rackstream
+from rackstream.cli.legacy.platform import REHEARSAL, deploy_script
+
+
+@deploy_script  # --network, --account, --deployments, the stablecoin, and one flag for each role
+def cli(
+    provider: ProviderAPI, account: str | None, deployments: str | None, **options: object
+) -> None:
+    """Deploy the contracts, or continue and verify a recorded deployment. Without --network, it is
+    a rehearsal."""
+    with TemporaryDirectory() as scratch:
+        # A node that ape started ends with this script, so its record is not worth keeping.
+        if getattr(provider, "process", None) is not None:
+            click.echo(REHEARSAL)
+            deployments = scratch
+
+        with rackstream.deploy(
+            provider, account=account, deployments=deployments, verbose=True, **options
+        ) as platform:
+            # From here on, each contract is an ordinary web3 contract.
+            registry = platform.contract("ClusterRegistry")
+            click.echo(f"clusters: {registry.functions.clusterCount().call()}")

@@ -25,7 +25,7 @@ NEED_APE = (
     "deployment/*.py",
     "cli/ape_bridge.py",
     "cli/legacy/*.py",
-    "cli/console/shell.py",
+    "console/*.py",
 )
 """Other parts import these only inside functions, once they know that ape is installed."""
 
@@ -36,6 +36,7 @@ PARTS = {
         "api/rackstream/cli/*.py",
         "api/rackstream/features/*/commands.py",
         "api/rackstream/client/**/*.py",
+        "api/rackstream/library/*.py",
     ),
     "archive": ("api/rackstream/archive/parquet.py", "api/rackstream/archive/s3.py"),
     "dask": ("api/rackstream/audit/dask_executor.py",),

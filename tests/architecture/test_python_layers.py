@@ -82,6 +82,8 @@ MAY_IMPORT = {
         *DOMAIN,
     },
     "cli": {"features", "kit", "deployment", "audit", "statement", "chain", "tables", *DOMAIN},
+    "library": {"cli", "features", "kit", "deployment", "statement", "service", "chain", *DOMAIN},
+    "console": {"library", "cli", "features", "kit", "deployment", "chain", *DOMAIN},
     "dev": {
         "features", "kit", "deployment", "client", "ngram", "audit", "chain", "store",
         "hosting", "recordings", "tables", "keys", *DOMAIN,
@@ -121,8 +123,8 @@ WITHIN = {
 """The parts of the two large services, from the top down: imports go downward only."""
 
 PACKAGES = {
-    "ape": ("deployment", "cli/ape_bridge", "cli/legacy", "cli/console"),
-    "web3": ("chain/signer", "chain/web3_provider"),
+    "ape": ("deployment", "cli/ape_bridge", "cli/legacy", "console"),
+    "web3": ("library",),
     "sqlalchemy": ("store", "dev/localnet/postgres"),
     "alembic": ("store",),
     "psycopg": ("store", "hosting/postgres", "dev/localnet/postgres"),
@@ -149,7 +151,9 @@ CONFIGURED = {
 }  # fmt: skip
 """They assemble or check a service, and get its whole settings. Components get single values."""
 
-EXPORTING = {PACKAGE / name for name in ("chain/contracts", "client", "settings", "store/tables")}
+EXPORTING = {
+    PACKAGE / name for name in ("", "chain/contracts", "client", "settings", "store/tables")
+}
 """Folders from which names are imported without their module."""
 
 
@@ -330,13 +334,14 @@ def test_inits__but_those_that_export_names__hold_a_docstring_alone():
     assert not wrong
 
 
-def test_scripts__each__only_name_a_command_of_the_package():
+def test_scripts__but_deploy__only_name_a_command_of_the_package():
     def names_a_command(path: Path) -> bool:
         modules = {module for _, module in python_imports(path)}
         is_own = all(module.startswith("rackstream.") for module in modules)
         return is_own and any(module.endswith((".cli", ".old_command")) for module in modules)
 
-    assert not [short(path) for path in ROOT.glob("scripts/*.py") if not names_a_command(path)]
+    others = [path.name for path in ROOT.glob("scripts/*.py") if not names_a_command(path)]
+    assert others == ["deploy.py"]
 
 
 def test_paths__in_the_package__never_lead_above_it():

@@ -171,7 +171,8 @@ def test_reference__as_committed__is_what_the_code_gives():
 
 
 def test_pages__commands_that_they_show__have_no_old_spelling():
-    assert not [page.name for page in files("docs", ".md") if _RUN.search(page.read_text())]
+    named = {name for page in files("docs", ".md") for name in _RUN.findall(page.read_text())}
+    assert named <= {"deploy"}
 
 
 # -- settings -------------------------------------------------------------------------------------
@@ -255,8 +256,9 @@ def test_readme__of_each_contract_module__is_there():
     assert not missing
 
 
-def test_map__in_contributing__names_every_folder_and_no_other():
+def test_maps__in_contributing_and_the_package__name_every_folder_and_no_other():
     text = (ROOT / "CONTRIBUTING.md").read_text()
+    text += (ROOT / "api" / "README.md").read_text().replace("`rackstream/", "`api/rackstream/")
     named = set(re.findall(r"^\| `([\w/]+)/` \|", text, re.MULTILINE))
     inner = {
         folder.relative_to(ROOT).as_posix()

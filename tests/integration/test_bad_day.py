@@ -12,7 +12,7 @@ import pytest
 from ape import chain
 from rich.console import Console
 
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.kit.web.filters import sentence
 from tests.support.owners import days_later, deployment, get, life, owned, proposal_in  # noqa: F401
 from tests.support.pages import text_of, visiting

@@ -18,8 +18,15 @@ from rackstream.chain.plan import Plan, Planner, Step
 from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.record import recording
 from rackstream.chain.simulation import simulate, with_role
-from rackstream.chain.transactions import Refusal, refusal_of, with_margin
+from rackstream.chain.transactions import (
+    Refusal,
+    Transaction,
+    refusal_of,
+    sign_transaction,
+    with_margin,
+)
 from rackstream.chain.views import Log, Receipt
+from rackstream.domain.signing import signatures
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import (
     ChainError,
@@ -136,31 +143,25 @@ class Signer:
 
 
 class KeySigner(Signer):
-    """Signs with a private key, through web3. `unlock` returns the key; it is called before the
-    first signature, so that nobody types a passphrase before seeing the plan."""
+    """Signs with a private key. `unlock` returns the key; it is called before the first signature,
+    so that nobody types a passphrase before seeing the plan."""
 
     def __init__(self, address: Address, unlock: Callable[[], bytes]) -> None:
         super().__init__(address)
         self._unlock = unlock
 
     @cached_property
-    def _account(self) -> Any:
-        # web3 takes a second to import, which commands that only read do not spend.
-        from web3 import Account
-
-        account = Account.from_key(self._unlock())
-        if account.address != self.address:
-            raise KeyRefused(f"the key belongs to {account.address}, not to {self.address}")
-        return account
+    def key(self) -> bytes:
+        key = self._unlock()
+        if (owner := signatures.Signer(key).address) != self.address:
+            raise KeyRefused(f"the key belongs to {owner}, not to {self.address}")
+        return key
 
     async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
-        from rackstream.chain.web3_provider import web3_on
-
-        account = self._account
-        request = await transaction_request(client, self.address, step, gas_limit)
-        signed = account.sign_transaction(request)
+        key = signatures.Signer(self.key)
+        signed = sign_transaction(key, await prepare(client, self.address, step, gas_limit))
         try:
-            await web3_on(client).eth.send_raw_transaction(signed.raw_transaction)
+            await client.send_raw(signed.raw)
         except NodeRefused:
             # After a lost answer, the next node refuses the nonce if the transaction is mined.
             if not await client.is_known(signed.hash):
@@ -171,28 +172,21 @@ class KeySigner(Signer):
                 " up before you try again",
                 value=to_hex(signed.hash),
             ) from error
-        return bytes(signed.hash)
+        return signed.hash
 
     def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
-        signed = self._account.sign_typed_data(full_message=dict(typed_data))
+        # eth-account takes half a second to import, and few commands sign a message.
+        from eth_account import Account
+
+        signed = Account.sign_typed_data(self.key, full_message=dict(typed_data))
         return Signature(bytes(signed.signature))
 
 
-async def transaction_request(
-    client: ChainClient, sender: Address, step: Step, gas_limit: int
-) -> dict[str, Any]:
-    """A complete, unsigned EIP-1559 transaction with the field names of JSON-RPC."""
+async def prepare(client: ChainClient, sender: Address, step: Step, gas_limit: int) -> Transaction:
+    """A step as an unsigned transaction, with the current fees and the sender's next nonce."""
     fees = await client.fees()
-    return {
-        "chainId": client.chain_id,
-        "nonce": await client.nonce_of(sender, "pending") if step.nonce is None else step.nonce,
-        "gas": gas_limit,
-        "maxFeePerGas": fees.max_fee,
-        "maxPriorityFeePerGas": fees.max_priority_fee,
-        "data": step.data,
-        "value": step.wei,
-        **({} if step.to is None else {"to": step.to}),
-    }
+    nonce = await client.nonce_of(sender, "pending") if step.nonce is None else step.nonce
+    return Transaction(client.chain_id, nonce, step.to, step.data, gas_limit, fees, step.wei)
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Runs verbs with ape's network and accounts, for the console and the old spellings."""
+"""Runs verbs with ape's network and accounts, for the library and the old spellings."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def find_signer(alias: str) -> Signer:
 
 def ape_connection(deployments: Path | str | None, account: str | AccountAPI | None) -> Connection:
     """The network that ape is connected to, with ape's accounts. Profiles play no part."""
-    url = node_url()
+    url, deployments = node_url(), deployments or os.environ.get("RACKSTREAM_DEPLOYMENTS_DIR")
     return Connection(
         [url],
         connected_chain_id(),

@@ -69,7 +69,7 @@ COMMANDS: Final = {
     "demo": _Entry("dev.demo.command:cli", "demo"),
     "scenario": _Entry("dev.scenario.command:cli", "demo"),
     "up": _Entry("dev.localnet.command:cli", "demo"),
-    "console": _Entry("cli.console.shell:cli", "operations"),
+    "console": _Entry("console.shell:cli", "operations"),
     "run": _Entry("cli.legacy.run:cli", "operations"),
 }
 

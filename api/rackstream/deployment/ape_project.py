@@ -10,6 +10,7 @@ DEFAULTS: Final[dict[str, Any]] = {
     "ethereum": {"default_network": "local", "local": {"default_provider": "foundry"}},
     "foundry": {"host": "auto", "evm_version": "cancun"},
     "test": {"number_of_accounts": 20},
+    "console": {"plugins": ["rackstream.console.investor_verbs"]},
     # For `--network ethereum:local:URL`, an anvil that is already running.
     "node": {"ethereum": {"local": {"chain_id": 31337}}},
 }

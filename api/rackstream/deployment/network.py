@@ -19,7 +19,7 @@ from rackstream.chain.abi import decode_revert
 from rackstream.chain.client import ChainClient
 from rackstream.chain.networks import require_http
 from rackstream.chain.plan import Step
-from rackstream.chain.signer import KeySigner, Signer, transaction_request
+from rackstream.chain.signer import KeySigner, Signer, prepare
 from rackstream.deployment import ape_project
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import (
@@ -127,7 +127,7 @@ class _ApeSigner(Signer):
         self._account = account
 
     async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
-        if networks.active_provider is not None:
+        if networks.active_provider is not None and node_url() == client.nodes[0].url:
             # Some plugins do more than sign when they send.
             call = networks.ecosystem.create_transaction(
                 sender=self.address,
@@ -140,8 +140,19 @@ class _ApeSigner(Signer):
                 return bytes.fromhex(self._account.call(call).txn_hash.removeprefix("0x"))
             except ContractLogicError as error:
                 raise _revert_in(error) from error
-        request = await transaction_request(client, self.address, step, gas_limit)
-        unsigned = networks.ethereum.create_transaction(**request, type=2, sender=self.address)
+        planned = await prepare(client, self.address, step, gas_limit)
+        unsigned = networks.ethereum.create_transaction(
+            type=2,
+            chain_id=planned.chain_id,
+            sender=self.address,
+            receiver=step.to,
+            nonce=planned.nonce,
+            data=step.data,
+            value=step.wei,
+            gas_limit=gas_limit,
+            max_fee=planned.fees.max_fee,
+            max_priority_fee=planned.fees.max_priority_fee,
+        )
         signed = self._account.sign_transaction(unsigned)
         if signed is None:
             raise KeyRefused(f"{self.address} did not sign the transaction")

@@ -18,7 +18,7 @@ from rich.console import Console
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import ProceedsKind
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.clusters.plans import retire
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
@@ -179,7 +179,6 @@ def test_portfolio__stranger__holds_nothing(shown, attacker):
 @pytest.mark.parametrize(
     ("who", "words"),
     [
-        (None, "an account is required: an address or an alias"),
         ("0x12", "who is '0x12', expected an address"),
         ("nobody", "'nobody' not found"),
         (7, "who is 7, expected an address"),
@@ -248,7 +247,7 @@ def test_claim__for_somebody_else__goes_to_their_payee(
 
 
 def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(shown, monkeypatch):
-    monkeypatch.setattr("rackstream.cli.console.wallets.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.console.wallets.LOCAL_CHAIN_ID", 1)
 
     text = shown("claim", "0x00000000000000000000000000000000000000aa")
 
@@ -351,6 +350,17 @@ def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
     assert "$0.03" in (text := shown("inference", 1, collections=1))
     assert "$0.07" not in text
     assert "cluster 9 is not known" in shown("inference", 9)
+
+
+def test_use__an_alias__is_the_account_of_later_verbs(market, holder):
+    output = io.StringIO()
+    verbs = InvestorConsole(market.record.directory, Console(file=output, width=200)).verbs()
+
+    assert verbs["portfolio"]()["positions"] == []
+    verbs["use"]("TEST::11")
+
+    assert verbs["portfolio"]()["positions"][0]["units"] == 300 * SHARE
+    assert f"You are TEST::11, {holder.address}" in output.getvalue()
 
 
 def test_help__no_argument__lists_every_verb(shown, market):

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.cli.console import statements
 from rackstream.errors import EventsUnavailable
 from rackstream.features.payments.reader import find_stuck, trace_payment
+from rackstream.library import statements
 from rackstream.types import Address
 from tests.support.recorded_income import read_hours
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from copy import copy
+from functools import wraps
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
@@ -14,12 +16,13 @@ from rackstream.cli.deploy import deploy as deploy_verb
 from rackstream.cli.deploy import deploy_options
 from rackstream.cli.legacy.spelling import NetworkCommand, old, run_with_ape, same, yes_option
 from rackstream.cli.status import status as status_verb
+from rackstream.errors import InvalidInput
 from rackstream.features.platform import commands
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
 
-_REHEARSAL = (
+REHEARSAL = (
     "Rehearsal on a temporary chain, which ends with this command; nothing is recorded. For a"
     " chain that stays, start `anvil` and add --network ethereum:local:http://127.0.0.1:8545"
 )
@@ -31,22 +34,41 @@ export_abis = copy(dev.export_abis)
 export_abis.name, export_abis.params = "export_abis", list(export_abis.params)
 
 
-@click.command(cls=NetworkCommand)
-@click.option("--account", metavar="ALIAS", help="The deployer. Default on a local chain: TEST::0.")
-@deploy_options
-@click.option(
-    "--deployments",
-    metavar="FOLDER",
-    envvar="RACKSTREAM_DEPLOYMENTS_DIR",
-    help="Folder of the deployment records (default: deployments/).",
-)
+def deploy_script(function: Callable[..., None]) -> click.Command:
+    """Make a command with the options of `ape run deploy`."""
+
+    @wraps(function)
+    def script(**options: object) -> None:
+        try:
+            function(**options)
+        except InvalidInput as error:
+            # The library hides click's errors, which name the flags and exit with status 2.
+            if isinstance(error.__cause__, click.UsageError):
+                raise error.__cause__ from None
+            raise
+
+    decorated: Callable[..., None] = script
+    account = "The deployer. Default on a local chain: TEST::0."
+    folder = "Folder of the deployment records (default: deployments/)."
+    for decorate in (
+        click.option(
+            "--deployments", metavar="FOLDER", envvar="RACKSTREAM_DEPLOYMENTS_DIR", help=folder
+        ),
+        deploy_options,
+        click.option("--account", metavar="ALIAS", help=account),
+    ):
+        decorated = decorate(decorated)
+    return click.command("deploy", cls=NetworkCommand)(decorated)
+
+
+@deploy_script
 def deploy(account: str | None, deployments: str | None, **options: Any) -> None:
     """Deploy the contracts, or continue and verify a recorded deployment. Without --network, it is
     a rehearsal."""
     with TemporaryDirectory() as scratch:
         # A node that ape started ends with this command.
         if getattr(chain.provider, "process", None) is not None:
-            click.echo(_REHEARSAL)
+            click.echo(REHEARSAL)
             deployments = scratch
         run_with_ape(deploy_verb.action, deploy_verb.needs, deployments, account, **options)
 

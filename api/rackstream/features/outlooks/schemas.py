@@ -10,7 +10,7 @@ from rackstream.domain.revenue.outlook import Case
 from rackstream.features.clusters.outlook import Basis, Outlook
 from rackstream.features.income.check import IncomeCheckAnswer, income_check_answer
 from rackstream.formatting import UNIT
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, answer_block
+from rackstream.schemas import Account, AnswerBlock, BigInteger, Model, SignedInteger, answer_block
 
 if TYPE_CHECKING:
     from rackstream.features.outlooks.reader import Prospects
@@ -22,7 +22,7 @@ class OutlookMonth(Model):
     income_usd6: BigInteger
     operator_usd6: BigInteger
     lenders_usd6: BigInteger
-    reserve_usd6: str = Field(pattern="^-?[0-9]+$")
+    reserve_usd6: SignedInteger
     holders_usd6: BigInteger
 
 

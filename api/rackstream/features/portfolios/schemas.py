@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date
-from typing import Annotated
 
 from pydantic import Field
 
@@ -15,9 +14,16 @@ from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
 from rackstream.features.portfolios.reader import Valuation
-from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Hash, Model, answer_block
-
-_Signed = Annotated[str, Field(pattern="^-?[0-9]+$")]
+from rackstream.schemas import (
+    Account,
+    AnswerBlock,
+    BigInteger,
+    Bps,
+    Hash,
+    Model,
+    SignedInteger,
+    answer_block,
+)
 
 
 class PositionAmounts(Model):
@@ -28,14 +34,16 @@ class PositionAmounts(Model):
         description="Sales, refunds, proceeds and repaid principal; or what was borrowed."
     )
     income_usd6: BigInteger
-    book_usd6: _Signed = Field(description="The worth by book value. A debt is negative.")
-    bid_usd6: _Signed = Field(
+    book_usd6: SignedInteger = Field(description="The worth by book value. A debt is negative.")
+    bid_usd6: SignedInteger = Field(
         description="The worth at the open bids for shares, or in a default for the hardware."
     )
     unbid_units: BigInteger = Field(description="The shares that no bid would take.")
-    gain_usd6: _Signed | None = Field(description="Null if a transfer makes the cost unknown.")
-    known_gain_usd6: _Signed = Field(description="The gain without what was transferred.")
-    bid_gain_usd6: _Signed | None = Field(description="Null also unless `unbidUnits` is 0.")
+    gain_usd6: SignedInteger | None = Field(
+        description="Null if a transfer makes the cost unknown."
+    )
+    known_gain_usd6: SignedInteger = Field(description="The gain without what was transferred.")
+    bid_gain_usd6: SignedInteger | None = Field(description="Null also unless `unbidUnits` is 0.")
 
 
 class ListedPosition(PositionAmounts):
@@ -51,8 +59,8 @@ class ListedEntry(Model):
     time: int
     cluster_id: int
     kind: EntryKind
-    units: _Signed = Field(description="For a loan, its vault shares.")
-    amount_usd6: _Signed
+    units: SignedInteger = Field(description="For a loan, its vault shares.")
+    amount_usd6: SignedInteger
     transaction: Hash
 
 

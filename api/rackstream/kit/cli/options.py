@@ -66,7 +66,8 @@ class UtcTime(click.ParamType):
         try:
             return value if isinstance(value, int) else parse_utc(value)
         except ValueError as error:
-            self.fail(str(error), param, ctx)
+            examples = "'2030-01-31' or '2030-01-31 12:00'"
+            self.fail(f"{value!r} is not a date in UTC such as {examples}: {error}", param, ctx)
 
 
 class Reference(click.ParamType):

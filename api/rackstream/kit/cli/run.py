@@ -13,7 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -77,9 +77,9 @@ class Run(Observer):
         self.document: object = None
         self.parts: Sequence[RenderableType] = ()
         """The arguments of the last `show`."""
-        self._steps: list[dict[str, Any]] = []
+        self.steps: list[dict[str, Any]] = []
         self._terms: list[str] = []
-        self._messages: list[str] = []
+        self.messages: list[str] = []
 
     # -- the account ------------------------------------------------------------------------------
 
@@ -174,10 +174,17 @@ class Run(Observer):
                 "the next step creates a contract, which a multi-signature account cannot do: name"
                 " any account that pays for gas with --deployer"
             )
-        self._ask(plan.terms)
+        await self.accept(plan)
         if self._recheck is not None:
             await self._recheck()
         self._do_first()
+
+    async def accept(self, plan: Plan) -> None:
+        """Return once the signer has agreed to the plan's terms."""
+        self._ask(plan.terms)
+
+    def has_accepted(self, terms: Iterable[str]) -> bool:
+        return self._accepted is not None and self._accepted.issuperset(terms)
 
     def _do_first(self) -> None:
         first, self._first = self._first, None
@@ -185,7 +192,7 @@ class Run(Observer):
             first()
 
     def mined(self, step: Step, receipt: Receipt) -> None:
-        self._steps.append(_step_json(step) | {"txHash": to_hex(receipt.tx_hash)})
+        self.steps.append(_step_json(step) | {"txHash": to_hex(receipt.tx_hash)})
         self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
 
     def _show_plan(self, plan: Plan) -> None:
@@ -211,7 +218,7 @@ class Run(Observer):
 
     def _ask(self, terms: Iterable[str]) -> None:
         """Ask once, and again for terms that the answer did not cover."""
-        if self.asks and (self._accepted is None or not self._accepted.issuperset(terms)):
+        if self.asks and not self.has_accepted(terms):
             ask_to_sign()
         self._accepted = {*(self._accepted or ()), *terms}
 
@@ -220,7 +227,7 @@ class Run(Observer):
         self._do_first()
         if plan.is_independent:
             await simulate(self.platform, plan.steps, self.address)
-        self._steps += map(_step_json, plan.steps)
+        self.steps += map(_step_json, plan.steps)
         self._result["later"] = list(plan.later)
         path = self.mode.safe_batch
         if path is not None and not self.mode.dry_run:
@@ -241,7 +248,7 @@ class Run(Observer):
         """Print a result. With `--json`, `fields` are added to the document; name them in
         camelCase."""
         self._result |= fields
-        self._messages.append(text)
+        self.messages.append(text)
         self._print(text, is_result=not self.mode.is_json)
 
     def report(self, **fields: object) -> None:
@@ -283,8 +290,8 @@ class Run(Observer):
                 "chainId": self.platform.chain_id,
                 "from": self.address,
                 "terms": self._terms,
-                "steps": self._steps,
-                "messages": self._messages,
+                "steps": self.steps,
+                "messages": self.messages,
                 **self._result,
                 **({} if document is None else {"result": document}),
             }
@@ -297,7 +304,7 @@ class Run(Observer):
 
     @property
     def has_result(self) -> bool:
-        return bool(self._steps or self._messages) or self.document is not None
+        return bool(self.steps or self.messages) or self.document is not None
 
 
 def printable(text: str) -> str:
@@ -323,32 +330,40 @@ def start(
     if mode.safe_batch is not None and mode.sender is None:
         raise click.UsageError("--safe-batch needs --from, the address of the Safe")
 
-    async def work() -> Run:
-        platform = await open_platform(
-            connection, needs.check, lambda text: click.echo(text, err=True)
-        )
-        run = Run(platform, connection, mode)
-        try:
-            if needs.signer is not None and not mode.dry_run:
-                await platform.client.catch_up()
-                await run.wait_for_pending()
-            elif platform.client.is_public:
-                try:
-                    await platform.client.head()
-                except ChainStuck as stuck:
-                    run.warn(f"warning: {stuck.message}")
-            with suppress(_Stopped):
-                await action(run)
-        finally:
-            await platform.client.close()
-            # Also after a failure: programs must learn which steps were sent.
-            if mode.is_json and run.has_result:
-                run.print_json(needs)
-        return run
-
+    work = perform(connection, mode, needs, action, partial(click.echo, err=True))
     # Not `asyncio.run`: its handler of Ctrl-C would not interrupt a question.
     with asyncio.Runner() as runner:
-        return runner.get_loop().run_until_complete(work())
+        return runner.get_loop().run_until_complete(work)
+
+
+async def perform(
+    connection: Connection,
+    mode: Mode,
+    needs: Needs,
+    action: Callable[[Run], Awaitable[None]],
+    warn: Callable[[str], None],
+    new_run: Callable[[Platform, Connection, Mode], Run] = Run,
+) -> Run:
+    """The work of `start`, in the caller's event loop."""
+    platform = await open_platform(connection, needs.check, warn)
+    run = new_run(platform, connection, mode)
+    try:
+        if needs.signer is not None and not mode.dry_run:
+            await platform.client.catch_up()
+            await run.wait_for_pending()
+        elif platform.client.is_public:
+            try:
+                await platform.client.head()
+            except ChainStuck as stuck:
+                run.warn(f"warning: {stuck.message}")
+        with suppress(_Stopped):
+            await action(run)
+    finally:
+        await platform.client.close()
+        # Also after a failure: programs must learn which steps were sent.
+        if mode.is_json and run.has_result:
+            run.print_json(needs)
+    return run
 
 
 def _step_json(step: Step) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from ape import chain
 from rich.console import Console
 
 from rackstream.chain import signer
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.errors import ContractReverted
 from rackstream.features.loans.reader import loans as loan_reader

@@ -6,7 +6,7 @@ import pytest
 from ape import chain
 from rich.console import Console
 
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.reader.registry import late_test_warning

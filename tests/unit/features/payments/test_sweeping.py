@@ -11,7 +11,7 @@ from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.domain.payments.work import model_id_of
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import UnknownCluster

@@ -11,7 +11,7 @@ from ape import chain
 from rich.console import Console
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.portfolios.positions import Default, Position, PositionKind
 from tests.support.marketplace import FUNDS, open_marketplace

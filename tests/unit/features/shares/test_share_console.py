@@ -10,7 +10,7 @@ import pytest
 from ape.api import AccountAPI
 from rich.console import Console
 
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.formatting import utc
 from tests.support.enforcement import (
     DAY,
@@ -77,6 +77,15 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
     assert share.encumberedBalanceOf(holder) == 0
 
 
+def test_encumber__at_a_terminal__asks_unless_told_yes(shown, holder, keeper, monkeypatch):
+    monkeypatch.setattr("rackstream.console.investor_verbs.is_at_terminal", lambda: True)
+    monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
+
+    assert shown("encumber", 1, keeper, 1, who=holder).endswith("Nothing more was sent.")
+    assert "has pledged no shares" in shown("pledges", holder)
+    assert "are pledged" in shown("encumber", 1, keeper, 1, who=holder, yes=True)
+
+
 def test_encumber__until_a_date__is_shown_with_it(shown, holder, keeper):
     shown("encumber", 1, keeper, 10, who=holder, until="2199-03-31T12:00")
 
@@ -89,7 +98,7 @@ def test_encumber__until_a_date__is_shown_with_it(shown, holder, keeper):
     [
         ("TEST::14", "has not allowed this taker"),
         ("0x12", "expected an address"),
-        (None, "an account is required"),
+        (None, "expected an address"),
     ],
 )
 def test_encumber__nobody_it_can_go_to__is_said(shown, holder, taker, words):
@@ -146,7 +155,7 @@ def test_freeze__reference_that_does_not_fit_or_no_office__is_said(
     assert "has 33 bytes" in shown("freeze", 1, holder, "x" * 33, who=transfer_agent)
     said = shown("freeze", 1, holder, "case 7", who=attacker)
     assert re.search(f"transfer agent.*, which {attacker.address} does not have", said)
-    assert shown("freeze", 1, holder, "case 7").startswith("the signing account is required")
+    assert shown("freeze", 1, holder, "case 7").startswith("This needs the role")
 
 
 def test_recover__confirmed_and_executed__is_told_at_every_step(

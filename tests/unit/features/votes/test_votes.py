@@ -7,7 +7,7 @@ from ape import chain
 from rich.console import Console
 
 from rackstream.chain import roles
-from rackstream.cli.console.investor_verbs import InvestorConsole
+from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
 from tests.support.borrowing import offer_and_borrow

@@ -6,18 +6,26 @@ from ape import accounts
 from ape.api import AccountAPI
 
 from rackstream.cli.ape_bridge import load_account
-from rackstream.deployment.network import connected_chain_id
+from rackstream.deployment.network import connected_chain_id, node_url
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput
+from rackstream.kit.cli import profiles
 from rackstream.types import LOCAL_CHAIN_ID
+
+
+def default_account() -> str:
+    """The profile's account if the profile is for this node, else TEST::0 on a local chain."""
+    stored = profiles.load()
+    profile = stored.by_name.get(stored.current or "")
+    if profile and profile.account and node_url() in profile.rpc_url.split(","):
+        return profile.account
+    if connected_chain_id() != LOCAL_CHAIN_ID:
+        raise InvalidInput("no account is chosen: use('ALIAS') chooses one of `ape accounts list`")
+    return "TEST::0"
 
 
 def address_of(who: object) -> str:
     """The address for an address, alias or account. Raises InvalidInput with an example."""
-    if who is None:
-        raise InvalidInput(
-            "an account is required: an address or an alias, as in portfolio('0x…')", value=who
-        )
     address = getattr(who, "address", None)
     if address is not None:
         return str(address)
@@ -50,10 +58,6 @@ def account_of(who: object) -> AccountAPI:
     """The account that signs. Raises InvalidInput if it is not in ape."""
     if isinstance(who, AccountAPI):
         return who
-    if who is None:
-        raise InvalidInput(
-            "the signing account is required: its alias in ape, as in who='alias'", value=who
-        )
     address = address_of(who)
     if address not in accounts:
         raise InvalidInput(

@@ -1,7 +1,4 @@
-"""An account's income statement, by month.
-
-`rackstream.statement.reader` reads it.
-"""
+"""An account's income statement as a verb, with a table by month."""
 
 from __future__ import annotations
 
@@ -9,12 +6,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+import click
 from rich.table import Table
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
+from rackstream.kit.cli.options import InputFile, Wallet
 from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import money, numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
@@ -25,13 +24,18 @@ from rackstream.types import Address
 
 async def read(platform: Platform, owner: Address, year: int, zone: str) -> IncomeStatement:
     """The account's statement. Raises as `StatementReader.read`, and Malformed, OutOfRange."""
-    reader = StatementReader(platform)
-    return await reader.read(owner, Year(year, parse_zone(zone)))
+    return await StatementReader(platform).read(owner, Year(year, parse_zone(zone)))
 
 
+@click.argument("owner", type=Wallet(), required=False)
+@click.option("--year", type=int, required=True)
+@click.option("--zone", default="UTC")
+@click.option("--file", "path", type=InputFile())
+@click.option("--currency")
+@click.option("--rates", type=InputFile(), multiple=True)
 async def _show(
     run: Run,
-    owner: Address,
+    owner: Address | None,
     year: int,
     zone: str,
     path: Path | None,
@@ -40,7 +44,8 @@ async def _show(
 ) -> None:
     kind = None if path is None else kind_of(path)
     daily_rates = find_rates(currency, rates)
-    statement = replace(await read(run.platform, owner, year, zone), rates=daily_rates)
+    found = await read(run.platform, owner or run.address, year, zone)
+    statement = replace(found, rates=daily_rates)
     run.show(to_json(statement), table(statement), *filter(None, [statement.rate_note]))
     if path is not None and kind is not None:
         run.say(f"Written to {' and '.join(map(str, write(statement, kind, path)))}")

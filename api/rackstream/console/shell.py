@@ -42,15 +42,19 @@ class _ConsoleCommand(NetworkCommand):
 )
 @verbosity_option()
 @click.option("-c", "--code", help="Run this code and exit; \\n separates lines.")
-def cli(code: str | None) -> None:
+@click.option(
+    "--account", metavar="ALIAS", help="Default: the profile's, or TEST::0 on a local chain."
+)
+def cli(code: str | None, account: str | None) -> None:
     """Open a Python console with verbs for clusters, income and shares. `help()` lists them.
 
     Without --network it uses the node and the deployment record of the profile in use.
     """
     from ape_console._cli import console
 
-    from rackstream.cli.console.investor_verbs import InvestorConsole
+    from rackstream.console.investor_verbs import InvestorConsole
 
     lines = code.replace("\\n", "\n").splitlines() if code else None
-    verbs = InvestorConsole(click.get_current_context().meta.get(_DEPLOYMENTS)).verbs()
+    deployments = click.get_current_context().meta.get(_DEPLOYMENTS)
+    verbs = InvestorConsole(deployments, account=account).verbs()
     console(extra_locals=dict(verbs), code=lines)

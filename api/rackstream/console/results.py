@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import builtins
+import sys
 from typing import Any
+
+from rackstream.library.results import Printout, with_integers
 
 
 class Shown:
     """Prints as the verb's tables. A verb has printed them itself, so that scripts show them too.
     The console therefore does not echo its result again."""
 
-    def keep(self, text: str) -> None:
-        self._text, self._cell = text, _cell()
+    def keep(self, printout: Printout) -> None:
+        self._printout, self._cell = printout, _cell()
 
     def __str__(self) -> str:
-        return self._text
+        return str(self._printout)
 
     def _ipython_display_(self) -> None:
         if self._cell != _cell():
@@ -29,22 +32,17 @@ class Record(Shown, dict[str, Any]):
     """One thing, by its fields."""
 
 
-def result_of(document: Any, text: str) -> Rows | Record:
-    """`document` is plain JSON data, and `text` is what the verb printed."""
-    data = _with_integers(document)
+def result_of(printout: Printout) -> Rows | Record:
+    data = with_integers(printout.document)
     result = Rows(data) if isinstance(data, list) else Record(data)
-    result.keep(text.rstrip("\n"))
+    result.keep(printout)
     return result
 
 
-def _with_integers(value: Any, key: str = "") -> Any:
-    """JSON has amounts as text, because JavaScript cannot count that far."""
-    if isinstance(value, dict):
-        return {name: _with_integers(item, name) for name, item in value.items()}
-    if isinstance(value, list):
-        return [_with_integers(item, key) for item in value]
-    is_amount = isinstance(value, str) and key.lower().endswith(("usd6", "units", "bps"))
-    return int(value) if is_amount else value
+def is_at_terminal() -> bool:
+    """Whether a person types the verbs. `console -c` runs them in a shell without a terminal."""
+    shell = getattr(builtins, "get_ipython", None)
+    return shell is not None and hasattr(shell(), "prompt_for_code") and sys.stdin.isatty()
 
 
 def _cell() -> int | None:

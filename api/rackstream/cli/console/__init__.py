@@ -1,1 +1,0 @@
-"""The console, and the tables that it shares with the commands."""

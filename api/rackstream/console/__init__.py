@@ -1,0 +1,1 @@
+"""The investors' console, built on the library."""

@@ -1,0 +1,469 @@
+"""The console's verbs, as listed by `help()`. They are the library's, made for typing.
+
+A verb prints its result. Those that read also return it as plain data (`results.py`). Expected
+errors are printed without a traceback, and the verb returns None. Each verb verifies the deployment
+record again, so that it never shows data of a deployment that is gone.
+"""
+
+from __future__ import annotations
+
+import builtins
+import inspect
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, closing, suppress
+from functools import wraps
+from pathlib import Path
+from typing import Any, Final
+
+import click
+from rich.console import Console
+
+from rackstream.chain.networks import network_name
+from rackstream.cli import cluster_revenue
+from rackstream.cli.ape_bridge import ape_connection
+from rackstream.console.results import Record, Rows, is_at_terminal, result_of
+from rackstream.console.wallets import account_of, address_of, default_account, sender_for
+from rackstream.deployment.network import connected_chain_id, node_url
+from rackstream.domain.amounts import parse_quantity
+from rackstream.errors import UnknownCluster
+from rackstream.features.income import commands as income
+from rackstream.features.payments.commands import payments
+from rackstream.features.share_loans import commands as share_loans
+from rackstream.features.shares.commands import orders, pledges, shares
+from rackstream.kit.cli.failures import describe_error
+from rackstream.kit.cli.nouns import Verb
+from rackstream.kit.cli.options import Function, Reference, UtcTime
+from rackstream.kit.cli.run import ask_to_sign
+from rackstream.kit.cli.tables import standard_output, table_of
+from rackstream.library.orders import NewTerms, Order
+from rackstream.library.platform_client import Amount, ClusterName, PlatformClient
+from rackstream.library.results import Printout
+from rackstream.library.runner import Runner
+from rackstream.redaction import host_of
+
+_EXAMPLES: dict[str, str] = {}
+"""An example of each verb by its name, in the order of `help()`."""
+
+_ALWAYS_ASK: Final = ("buy", "sell", "subscribe", "lend", "borrow", "repay", "rent")
+"""These verbs also ask in a script. The others ask only at a terminal."""
+
+_FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
+
+
+def _verb(example: str) -> Callable[[Function], Function]:
+    """Declare a method as a verb. Without a docstring, it has that of the library's verb."""
+
+    def declare(method: Function) -> Function:
+        _EXAMPLES[method.__name__] = example
+        method.__doc__ = method.__doc__ or getattr(PlatformClient, method.__name__).__doc__
+        return method
+
+    return declare
+
+
+def _reader(example: str) -> Callable[..., object]:
+    """Declare a reader of the library as a verb, with the same parameters."""
+    function = getattr(PlatformClient, example.partition("(")[0])
+
+    @wraps(function)
+    def read(self: InvestorConsole, *arguments: object, **options: object) -> object:
+        return function(self._reading(), *arguments, **options)
+
+    return _verb(example)(read)
+
+
+class InvestorConsole:
+    """The verbs. `account` signs unless a verb names another one as `who`."""
+
+    def __init__(
+        self,
+        directory: Path | str | None = None,
+        output: Console | None = None,
+        account: object = None,
+    ) -> None:
+        self._directory = directory
+        self._output = output or standard_output()
+        self._account = account
+        self._opened = ExitStack()
+
+    def verbs(self) -> Mapping[str, Callable[..., Rows | Record | None]]:
+        """The functions by their names in the console."""
+        return {name: self._for_typing(getattr(self, name)) for name in _EXAMPLES}
+
+    # -- investing ---------------------------------------------------------------------------------
+
+    @_verb("use('TEST::10')")
+    def use(self, who: object = None) -> None:
+        """Choose the account that all verbs use, and show it with the chain."""
+        account = account_of(self._or_me(who))
+        self._account = account
+        alias = f"TEST::{account.index}" if hasattr(account, "index") else account.alias
+        chain = f"{network_name(connected_chain_id())} at {host_of(node_url())}"
+        self._print(f"Rackstream on {chain}.\nYou are {alias}, {account.address}.")
+
+    clusters = _reader("clusters()")
+
+    @_verb("portfolio()")
+    def portfolio(
+        self, who: object = None, currency: str | None = None, rates: str | Path | None = None
+    ) -> object:
+        return self._reading().portfolio(self._address(who), currency, rates)
+
+    @_verb("notices()")
+    def notices(self, who: object = None) -> object:
+        return self._reading().notices(self._address(who))
+
+    @_verb("buy('RACK1', '$500')")
+    def buy(
+        self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
+    ) -> Order:
+        """Buy a number of shares, or for '$500', from the best offers. `price=` posts an offer."""
+        return self._signing(who).buy(cluster_id, **_shares_or_dollars(amount), **options)
+
+    @_verb("sell(1, 100)")
+    def sell(
+        self, cluster_id: ClusterName, amount: Amount, who: object = None, **options: Any
+    ) -> Order:
+        """Sell a number of shares, or for '$500', to the best offers. `price=` posts an offer."""
+        return self._signing(who).sell(cluster_id, **_shares_or_dollars(amount), **options)
+
+    @_verb("subscribe(3, 100)")
+    def subscribe(
+        self, cluster_id: ClusterName, shares: Amount, who: object = None, **options: object
+    ) -> Order:
+        return self._signing(who).subscribe(cluster_id, shares, **options)
+
+    @_verb("lend(1, 500)")
+    def lend(
+        self, cluster_id: ClusterName, dollars: Amount, who: object = None, **options: object
+    ) -> Order:
+        return self._signing(who).lend(cluster_id, dollars, **options)
+
+    @_verb("borrow('0x…offer', 500)")
+    def borrow(self, offer: str, dollars: Amount, who: object = None, **options: object) -> Order:
+        return self._signing(who).borrow(offer, dollars, **options)
+
+    @_verb("repay(1)")
+    def repay(
+        self,
+        cluster_id: ClusterName,
+        dollars: Amount | None = None,
+        who: object = None,
+        **options: object,
+    ) -> Order:
+        return self._signing(who).repay(cluster_id, dollars, **options)
+
+    @_verb("rent('…offer', 2, 24)")
+    def rent(
+        self, offer: str, gpus: int, hours: int, who: object = None, **options: object
+    ) -> Order:
+        return self._signing(who).rent(offer, gpus, hours, **options)
+
+    @_verb("claim()")
+    def claim(self, who: object = None, sender: object = None, *, yes: bool = True) -> None:
+        """Pay out an account's income, proceeds, loan payments and refunds, to it or its payee.
+
+        `sender` sends the transaction and pays the gas. Default: the account itself if it is in
+        ape; on a local chain otherwise TEST::0. With `yes=False` it asks first.
+        """
+        who = self._or_me(who)
+        owner = address_of(who)
+        _send(self._signing(sender_for(who, owner, sender)).claim(owner), asks=not yes)
+
+    leases = _reader("leases()")
+
+    # -- clusters and income -----------------------------------------------------------------------
+
+    cluster = _reader("cluster(1)")
+    outlook = _reader("outlook(1, rent_change=-15)")
+
+    @_verb("statement(year=2026, zone='Europe/Berlin')")
+    def statement(
+        self,
+        who: object = None,
+        year: int | None = None,
+        zone: str = "UTC",
+        file: str | Path | None = None,
+        currency: str | None = None,
+        rates: str | Path | None = None,
+    ) -> object:
+        if isinstance(who, int) and year is None:
+            who, year = None, who
+        return self._reading().statement(
+            year, self._address(who), zone=zone, file=file, currency=currency, rates=rates
+        )
+
+    @_verb("sweep(1)")
+    def sweep(self, cluster_id: ClusterName, who: object = None) -> Order:
+        """Forward a cluster's stuck payments to it. Anybody can do this."""
+        return self._order(who, payments.sweep, cluster_id=cluster_id)
+
+    @_verb("uptime(1)")
+    def uptime(self, cluster_id: ClusterName, epochs: int = income.HOURS_SHOWN) -> object:
+        return self._reading().uptime(cluster_id, epochs)
+
+    @_verb("quality(1)")
+    def quality(self, cluster_id: ClusterName, hours: int = cluster_revenue.HOURS_SHOWN) -> object:
+        """Hourly GPU time that was busy but not billed, and income from related parties."""
+        return self._runner().read(cluster_revenue.quality, cluster_id=cluster_id, hours=hours)
+
+    @_verb("inference(1)")
+    def inference(
+        self, cluster_id: ClusterName, collections: int = cluster_revenue.COLLECTIONS_SHOWN
+    ) -> object:
+        """A cluster's last payments for inference."""
+        verb = cluster_revenue.inference
+        return self._runner().read(verb, cluster_id=cluster_id, limit=collections)
+
+    @_verb("trace('…', 'http://…')")
+    def trace(self, receipt_id: str, gateway: str) -> object:
+        """Follow the dollars of one request, by its receipt id and gateway's URL."""
+        return self._runner().read(payments.trace, receipt_id=receipt_id, url=gateway)
+
+    # -- shares: amounts are in shares, as 250, 2.5 or "2.5" ---------------------------------------
+
+    @_verb("pledges()")
+    def pledges(self, who: object = None) -> object:
+        return self._reading().pledges(self._address(who))
+
+    @_verb("encumber(1, '0x…', 250)")
+    def encumber(
+        self,
+        cluster_id: ClusterName,
+        taker: object,
+        amount: Amount,
+        who: object = None,
+        until: str | None = None,
+    ) -> Order:
+        """Pledge your shares to a module, until a date in UTC (`until`) or its release."""
+        return self._order(
+            who,
+            pledges.create,
+            cluster_id=cluster_id,
+            taker=address_of(taker),
+            amount=_units(amount),
+            until=UtcTime()(until),
+            again=True,
+        )
+
+    @_verb("release(1, '0x…')")
+    def release(
+        self,
+        cluster_id: ClusterName,
+        owner: object,
+        amount: Amount | None = None,
+        who: object = None,
+    ) -> Order:
+        """As their taker, release shares that an owner pledged (default: all)."""
+        values = {"owner": address_of(owner), "amount": _units(amount)}
+        return self._order(who, pledges.release, cluster_id=cluster_id, **values)
+
+    @_verb("why_not(1, '0x…', '0x…', 250)")
+    def why_not(
+        self, cluster_id: ClusterName, sender: object, receiver: object, amount: Amount
+    ) -> object:
+        """Explain why shares cannot be transferred from one wallet to another now."""
+        values = {"owner": address_of(sender), "to": address_of(receiver), "amount": _units(amount)}
+        return self._runner().read(shares.check_transfer, cluster_id=cluster_id, **values)
+
+    @_verb("freeze(1, '0x…', 'case 7')")
+    def freeze(
+        self,
+        cluster_id: ClusterName,
+        holder: object,
+        reference: str,
+        amount: Amount | None = None,
+        who: object = None,
+    ) -> Order:
+        """As transfer agent, freeze a holder's shares: `amount`, or all and their income."""
+        return self._order(
+            who,
+            shares.create_freeze,
+            cluster_id=cluster_id,
+            wallet=address_of(holder),
+            amount=_units(amount),
+            whole=amount is None,
+            reference=Reference()(reference),
+        )
+
+    @_verb("recover(1, '0x…', '0x…', 'case 7')")
+    def recover(
+        self,
+        cluster_id: ClusterName,
+        lost: object,
+        replacement: object,
+        reference: str,
+        who: object = None,
+    ) -> Order:
+        """As transfer agent, propose to move everything from a lost wallet to a new one."""
+        return self._order(
+            who,
+            orders.recover,
+            cluster_id=cluster_id,
+            lost=address_of(lost),
+            replacement=address_of(replacement),
+            reference=Reference()(reference),
+        )
+
+    @_verb("orders()")
+    def orders(self) -> object:
+        """All proposed forced transfers and recoveries, with their state."""
+        return self._runner().read(orders.list_orders).rows("orders")
+
+    @_verb("confirm(1)")
+    def confirm(self, order_id: int, who: object = None) -> Order:
+        """As trustee, confirm an order."""
+        return self._order(who, orders.confirm, order_id=order_id)
+
+    @_verb("execute(1)")
+    def execute(self, order_id: int, who: object = None) -> Order:
+        """Execute a confirmed order after its waiting time. Anybody can do this."""
+        return self._order(who, orders.execute, order_id=order_id)
+
+    # -- offerings, loans, votes and auctions ------------------------------------------------------
+
+    offerings = _reader("offerings()")
+    offering = _reader("offering(1)")
+    loans = _reader("loans()")
+    loan = _reader("loan(1)")
+    proposals = _reader("proposals(1)")
+
+    @_verb("delegate(1)")
+    def delegate(self, cluster_id: ClusterName, who: object = None, to: object = None) -> Order:
+        return self._signing(who).delegate(cluster_id, to and address_of(to))
+
+    @_verb("propose(1, dismiss_operator='0x…')")
+    def propose(self, cluster_id: ClusterName, who: object = None, **options: object) -> Order:
+        return self._signing(who).propose(cluster_id, **options)
+
+    @_verb("vote(1, '0x1234abcd', 'for')")
+    def vote(
+        self, cluster_id: ClusterName, proposal: str, choice: str, who: object = None
+    ) -> Order:
+        return self._signing(who).vote(cluster_id, proposal, choice)
+
+    auction = _reader("auction(1)")
+
+    @_verb("enforce(1, 50000)")
+    def enforce(self, cluster_id: ClusterName, dollars: Amount, who: object = None) -> Order:
+        return self._signing(who).enforce(cluster_id, dollars)
+
+    @_verb("bid(1, 60000)")
+    def bid(
+        self, cluster_id: ClusterName, dollars: Amount, who: object = None, *, again: bool = False
+    ) -> Order:
+        return self._signing(who).bid(cluster_id, dollars, again=again)
+
+    @_verb("withdraw_bid(1)")
+    def withdraw_bid(self, cluster_id: ClusterName, who: object = None) -> Order:
+        return self._signing(who).withdraw_bid(cluster_id)
+
+    @_verb("refinance(1, rate_bps=900, …)")
+    def refinance(self, cluster_id: ClusterName, who: object = None, **options: object) -> Order:
+        return self._signing(who).refinance(cluster_id, **options)
+
+    # -- the market --------------------------------------------------------------------------------
+
+    offers = _reader("offers(1)")
+    trades = _reader("trades(1)")
+
+    @_verb("share_loans(1)")
+    def share_loans(self, cluster_id: ClusterName, who: object = None) -> object:
+        """Offers and open loans against a cluster's shares. With `who`, that borrower's loan."""
+        if who is None:
+            return self._reading().share_loans(cluster_id)
+        borrower = address_of(who)
+        return self._runner().read(share_loans.view, cluster_id=cluster_id, borrower=borrower)
+
+    # -- help and errors ---------------------------------------------------------------------------
+
+    @_verb("help()")
+    def help(self, thing: object = None) -> None:
+        """List all verbs. `help(object)` is Python's help."""
+        if thing is not None and getattr(thing, "__name__", None) not in _EXAMPLES:
+            builtins.help(thing)
+            return
+        table = table_of("Verbs", "example", "what it does")
+        for name, example in _EXAMPLES.items():
+            table.add_row(example, getattr(self, name).__doc__.partition("\n")[0])
+        self._output.print(table)
+        self._print("Replace '0x…' by an address or an alias. `who=` names another account.")
+        self._print("Verbs that read return data: pandas.DataFrame(clusters()) works.")
+
+    def _or_me(self, who: object) -> object:
+        return (self._account or default_account()) if who is None else who
+
+    def _address(self, who: object) -> str:
+        return address_of(self._or_me(who))
+
+    def _runner(self, account: Any = None) -> Runner:
+        connection = ape_connection(self._directory, account)
+        return self._opened.enter_context(closing(Runner(connection, self._output)))
+
+    def _reading(self) -> PlatformClient:
+        return PlatformClient(self._runner())
+
+    def _signing(self, who: object) -> PlatformClient:
+        return PlatformClient(self._runner(account_of(self._or_me(who))))
+
+    def _order(self, who: object, verb: Verb, **values: object) -> Order:
+        return self._runner(account_of(self._or_me(who))).order(verb, **values)
+
+    def _for_typing(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
+        """Send a verb's order, return its result as plain data, and print its errors."""
+        has_own_yes = "yes" in inspect.signature(method).parameters
+
+        @wraps(method)
+        def verb(*arguments: object, **options: object) -> Rows | Record | None:
+            yes = has_own_yes or options.pop("yes", False)
+            try:
+                with self._opened:
+                    found = method(*arguments, **options)
+                    if isinstance(found, Order):
+                        may_ask = method.__name__ in _ALWAYS_ASK or is_at_terminal()
+                        _send(found, asks=may_ask and not yes)
+                    elif found is not None:
+                        return result_of(found if isinstance(found, Printout) else found.printout)
+            except UnknownCluster as error:
+                self._print(f"{error.message}: clusters() lists all clusters", "red")
+            except click.Abort:
+                self._print("Nothing more was sent.", "red")
+            except click.ClickException as error:
+                self._print(error.format_message().replace("add --yes", "add yes=True"), "red")
+            except Exception as error:
+                if (message := describe_error(error)) is None:
+                    raise
+                self._print(message, "red")
+            return None
+
+        return verb
+
+    def _print(self, text: str, style: str | None = None) -> None:
+        # Without markup, because the text can contain user input.
+        self._output.print(text, style=style, markup=False, highlight=False)
+
+
+def load_ipython_extension(shell: Any) -> None:
+    """Greet the user. ape loads this module as an extension when a console starts."""
+    if is_at_terminal():
+        shell.user_ns["use"]()
+        examples = "   ".join(_EXAMPLES[name] for name in _FIRST_VERBS)
+        print(f"Try:  {examples}\nuse('ALIAS') chooses another account.")
+
+
+def _send(order: Order, *, asks: bool) -> None:
+    """The order has printed its terms. It prints each transaction and its result, too."""
+    while order.transactions:
+        if asks:
+            ask_to_sign()
+        with suppress(NewTerms):
+            order.send()
+            return
+
+
+def _shares_or_dollars(amount: Amount) -> dict[str, Any]:
+    return {"dollars" if "$" in str(amount) else "shares": amount}
+
+
+def _units(shares: Amount | None) -> int | None:
+    return None if shares is None else parse_quantity(shares, "amount")

@@ -1,0 +1,41 @@
+"""Finds a deployed contract's address and ABI, for programs that call it with web3."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from rackstream.chain.contract_releases import AbiEntry
+from rackstream.chain.deployments import PER_CLUSTER, SHARE
+from rackstream.chain.platform import Platform
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import InvalidInput, NotFound
+from rackstream.features.offerings.reader.vehicles import vehicle_of
+from rackstream.library.runner import find_cluster
+from rackstream.types import Address
+
+
+async def find_contract(
+    platform: Platform, name: str, cluster: object, address: str | None
+) -> tuple[Address, Sequence[AbiEntry]]:
+    """A contract's address, and the ABI of its own release. Raises InvalidInput or NotFound."""
+    releases = platform.releases
+    if name == "Stablecoin":
+        return platform.stablecoin.address, releases.current().contracts["TestUsd"].abi
+    if name in platform.deployment.contracts and address is None:
+        return platform.deployment.address_of(name), releases.code_of(name).abi
+    if address is not None:
+        found = parse_address(address, "address")
+    elif name == SHARE and cluster is not None:
+        found = (await platform.share(await find_cluster(platform, cluster))).address
+    elif name == "Vehicle" and cluster is not None:
+        found = (await vehicle_of(platform, await find_cluster(platform, cluster))).address
+    elif name in PER_CLUSTER:
+        needed = "the cluster" if name in (SHARE, "Vehicle") else "its address"
+        raise InvalidInput(f"each cluster has its own {name}: name {needed}", value=name)
+    else:
+        known = ", ".join(sorted({"Stablecoin", *platform.deployment.contracts, *PER_CLUSTER}))
+        raise NotFound(f"this deployment has no contract {name!r}. It has {known}", value=name)
+    release = releases.of_code(name, await platform.client.code_at(found))
+    if release is None:
+        raise NotFound(f"{found} is not a {name} of any known release", value=found)
+    return found, release.contracts[name].abi

@@ -1,0 +1,99 @@
+"""Orders: plans that a program can inspect before it sends them."""
+
+from __future__ import annotations
+
+import time
+import weakref
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from rackstream.chain.plan import Plan, Step
+from rackstream.errors import Conflict
+from rackstream.kit.cli.json_output import plain
+from rackstream.kit.review import Review
+from rackstream.library.calls import Call
+from rackstream.library.results import with_integers
+
+VALID_SECONDS: Final = 600
+"""An order is refused after this time, because its prices and warnings may be out of date."""
+
+
+class NewTerms(Conflict):
+    """An order's first steps were sent, and its next steps have terms that were not shown. The
+    order now holds these steps, and can be sent again."""
+
+    code = "new-terms"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result of an order. `details` has the fields of the command's `--json`."""
+
+    transactions: Sequence[str]
+    messages: Sequence[str]
+    details: Mapping[str, Any]
+
+    def __str__(self) -> str:
+        return "\n".join(self.messages)
+
+
+class Order:
+    """A checked plan. Nothing is sent before `send`. It prints as the command's confirmation.
+
+    Attributes:
+        terms: Prices, deadlines and risks that the signer must see.
+        warnings: Those of the terms that are risks, the gravest first.
+        transactions: The steps in their order; none if there is nothing to do.
+    """
+
+    def __init__(self, call: Call, runner: object) -> None:
+        self._call = call
+        # The runner closes its connection once nothing refers to it.
+        self._runner = runner
+        self._is_sent = False
+        self._shown_lines = 0
+        self._read_question()
+        weakref.finalize(self, call.abandon)
+
+    def _read_question(self) -> None:
+        plan, lines = self._call.question or Plan(), self._call.run.lines
+        self.terms: Sequence[str] = list(plan.terms)
+        self.warnings: Sequence[str] = [risk.term for risk in Review.of(plan).risks]
+        self.transactions: Sequence[Step] = list(plan.steps)
+        self._text, self._shown_lines = "\n".join(lines[self._shown_lines :]), len(lines)
+        self._expires_at = time.time() + VALID_SECONDS
+
+    def __repr__(self) -> str:
+        return self._text
+
+    @property
+    def sent(self) -> Sequence[str]:
+        """The hashes of the transactions that were mined, also if `send` raised an error."""
+        return [step["txHash"] for step in self._call.run.steps]
+
+    def send(self) -> Outcome:
+        """Sign and send exactly these transactions, and wait until they are mined.
+
+        Raises:
+            Conflict: `send` was called before, or the order is over ten minutes old.
+            TransactionRefused: A contract no longer accepts the order.
+            NewTerms: Later steps have terms of their own.
+        """
+        if self._is_sent:
+            raise Conflict("this order was already sent: plan a new one to repeat it")
+        self._is_sent = True
+        if self.transactions:
+            if time.time() > self._expires_at:
+                self._call.abandon()
+                raise Conflict(
+                    f"this order is more than {VALID_SECONDS // 60} minutes old: plan it again",
+                    limit=VALID_SECONDS,
+                )
+            self._call.resume()
+        if self._call.question is not None:
+            self._is_sent = False
+            self._read_question()
+            raise NewTerms("the next steps have new terms: print the order, and send it again")
+        run = self._call.run
+        return Outcome(self.sent, run.messages, with_integers(plain(run.result)))

@@ -1,0 +1,218 @@
+"""The results of the library's readers: the REST API's models, which print as the commands' tables.
+
+Amounts are integers: `_usd6` in 10⁻⁶ dollars, and `units` in 10⁻⁶ share.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Generic, Self, TypeVar
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from rackstream.features.auctions.schemas import AuctionAnswer
+from rackstream.features.clusters.schemas import ClusterAnswer, ListedCluster
+from rackstream.features.income.schemas import PortfolioAnswer, WaterfallAnswer
+from rackstream.features.leases.schemas import ListedLease, ListedLeaseOffer
+from rackstream.features.loans.schemas import LoansAnswer
+from rackstream.features.notices.schemas import ListedNotice, ListedProtection
+from rackstream.features.offerings.schemas import OfferingAnswer
+from rackstream.features.outlooks.schemas import OutlookAnswer, PayersAnswer
+from rackstream.features.portfolios.schemas import (
+    ListedEntry,
+    ListedPosition,
+    PositionAmounts,
+    ValuationAnswer,
+)
+from rackstream.features.share_loans.schemas import ListedShareLoan, ListedShareLoanOffer
+from rackstream.kit.cli.run import printable
+from rackstream.kit.cli.tables import standard_output
+from rackstream.schemas import Model
+from rackstream.service.web.cluster_models import Meters
+from rackstream.types import EPOCH_SECONDS
+
+_Row = TypeVar("_Row", bound=Model)
+
+
+@dataclass(frozen=True)
+class Printout:
+    """A verb's output: the document of `--json`, and the tables and texts that it prints."""
+
+    document: Any
+    parts: Sequence[RenderableType]
+
+    def __str__(self) -> str:
+        console = standard_output(colour=False)
+        with console.capture() as text:
+            for part in self.parts:
+                console.print(Text(printable(part)) if isinstance(part, str) else part)
+        return text.get().rstrip("\n")
+
+    def rows(self, key: str) -> Printout:
+        """The same tables, with one list of the document."""
+        return Printout(self.document[key], self.parts)
+
+
+def with_integers(value: Any, key: str = "") -> Any:
+    """A JSON document with its amounts as integers. JSON has them as text, for JavaScript."""
+    if isinstance(value, dict):
+        return {name: with_integers(item, name) for name, item in value.items()}
+    if isinstance(value, list):
+        return [with_integers(item, key) for item in value]
+    is_amount = isinstance(value, str) and key.lower().endswith(("usd6", "units", "bps"))
+    return int(value) if is_amount else value
+
+
+class Rows(list[_Row], Generic[_Row]):
+    """A list that prints as a table. `pandas.DataFrame(map(dict, rows))` works."""
+
+    def __init__(self, kind: type[_Row], printout: Printout) -> None:
+        super().__init__(map(kind.model_validate, printout.document))
+        self.printout = printout
+
+    def __repr__(self) -> str:
+        return str(self.printout)
+
+
+class Result(Model):
+    """One thing that prints as tables."""
+
+    _printout: Printout
+
+    @classmethod
+    def read(cls, printout: Printout) -> Self:
+        result = cls.model_validate(printout.document)
+        result._printout = printout
+        return result
+
+    @property
+    def printout(self) -> Printout:
+        return self._printout
+
+    def __repr__(self) -> str:
+        return str(self._printout)
+
+    __str__ = __repr__
+
+
+class Cluster(ListedCluster):
+    """A cluster with its market. A price needs $1,000 on offer, and is None otherwise."""
+
+    ask_usd6: int | None
+    bid_usd6: int | None
+    yield_bps: int | None
+    notices: list[ListedNotice]
+    protections: list[ListedProtection]
+
+    @property
+    def id(self) -> int:
+        return self.cluster_id
+
+    def __str__(self) -> str:
+        share = f"{self.name} ({self.symbol})" if self.name else "no share yet"
+        return printable(
+            f"{self.id}: {share}, {self.gpu_count:,} × {self.gpu_model}, {self.status}"
+        )
+
+
+class ClusterDetails(Result, Cluster, ClusterAnswer):
+    """A cluster with its specification, its payers, and where its income went."""
+
+    waterfall: WaterfallAnswer
+    payers: PayersAnswer
+
+
+class Hour(Model):
+    """The oracle's final figures for one hour. billable ≤ busy ≤ available ≤ contracted."""
+
+    epoch: int
+    contracted_gpu_seconds: int
+    available_gpu_seconds: int
+    busy_gpu_seconds: int
+    billable_gpu_seconds: int
+    energy_wh: int
+
+    @property
+    def start(self) -> datetime:
+        return datetime.fromtimestamp(self.epoch * EPOCH_SECONDS, UTC)
+
+
+class Uptime(Result):
+    """A cluster's totals since it went live, and its last hours, newest first."""
+
+    meters: Meters
+    hours: list[Hour]
+
+
+class Portfolio(Result, PortfolioAnswer):
+    """An account's holdings, income and gain."""
+
+    valuation: ValuationAnswer
+    notices: list[ListedNotice]
+    total: PositionAmounts
+    positions: list[ListedPosition]
+    trades: list[ListedEntry]
+    leases: list[ListedLease]
+
+
+class Pledge(Model):
+    """Shares pledged to `taker`, in 10⁻⁶ share. The income of `assigned` goes to `payee`."""
+
+    cluster_id: int
+    taker: str
+    amount: int
+    assigned: int
+    expires_at: int | None
+    payee: str | None
+
+
+class StatementPart(Model):
+    """One table of a statement, and its sum."""
+
+    usd6: int
+    rows: list[dict[str, Any]]
+
+
+class Statement(Result):
+    """An account's income and payouts in one year."""
+
+    holder: str
+    year: int
+    zone: str
+    earned: StatementPart
+    paid: StatementPart
+    interest_paid: StatementPart
+    trades: StatementPart
+
+
+class Leases(Result):
+    """GPUs on offer, and the leases that are not settled."""
+
+    offers: list[ListedLeaseOffer]
+    leases: list[ListedLease]
+
+
+class ShareLoans(Result):
+    """Offers and open loans against a cluster's shares."""
+
+    offers: list[ListedShareLoanOffer]
+    share_loans: list[ListedShareLoan]
+
+
+class Outlook(Result, OutlookAnswer):
+    """The return on $1,000 in each case."""
+
+
+class Offering(Result, OfferingAnswer):
+    """An offering's terms, and where the investors' money is."""
+
+
+class Loans(Result, LoansAnswer):
+    """A cluster's loans, their coverage and their instalments."""
+
+
+class Auction(Result, AuctionAnswer):
+    """A cluster's auction, and who gets the price."""

@@ -1,0 +1,219 @@
+"""The library's own behaviour. The console's tests cover each verb's content."""
+
+import asyncio
+import gc
+import subprocess
+import sys
+import time
+from decimal import Decimal
+
+import pytest
+from ape import chain
+from eth_account import Account
+from web3 import Web3
+
+import rackstream
+from rackstream.chain.signer import Signer
+from rackstream.errors import Conflict, InvalidInput, NotFound, TransactionRefused
+from rackstream.kit.cli import profiles
+from rackstream.kit.cli.accounts import UnknownAccount
+from tests.support.marketplace import FUNDS, PRICE, open_marketplace
+from tests.support.scenario import SHARE, USD
+from tests.support.share_loans import stream_income
+from tests.support.system import deploy_share
+
+
+@pytest.fixture(scope="module")
+def place(request, scenario):
+    return open_marketplace(request, scenario)
+
+
+@pytest.fixture
+def connect(place):
+    def connect(node=None, account=place.ben):
+        node = node or chain.provider.http_uri
+        return rackstream.connect(node, account=account, deployments=place.folder)
+
+    return connect
+
+
+@pytest.fixture
+def platform(connect):
+    with connect() as platform:
+        yield platform
+
+
+def test_buy__planned_then_sent__moves_money_only_once_it_is_sent(platform, place):
+    offer_id, _ = place.post(place.ada)
+
+    order = platform.buy("rack1", dollars=Decimal("6080.00"))
+
+    assert [step.to for step in order.transactions] == [place.coin.address, place.market.address]
+    assert set(order.warnings) < set(order.terms)
+    assert all(text in str(order) for text in order.warnings)
+    assert place.coin.balanceOf(place.ben) == FUNDS
+    assert platform.offers(1)[0].offer_id.endswith(offer_id)
+
+    outcome = order.send()
+
+    assert len(outcome.transactions) == 2
+    assert outcome.details["amountUsd6"] == 200 * PRICE == FUNDS - place.coin.balanceOf(place.ben)
+    assert "You bought 200 shares" in str(outcome)
+    (position,) = platform.portfolio().positions
+    assert (position.units, position.paid_usd6) == (200 * SHARE, 6_080 * USD)
+    with pytest.raises(Conflict, match="already sent"):
+        order.send()
+    with pytest.raises(Conflict, match="Add again=True"):
+        platform.buy(1, dollars=6_080)
+
+
+def test_send__cheaper_offer_posted_meanwhile__sends_what_was_shown(platform, place):
+    place.post(place.ada)
+    order = platform.buy(1, 200)
+    place.post(place.cy, price_usd6=PRICE // 2)
+
+    order.send()
+
+    assert place.share.balanceOf(place.ada) == 800 * SHARE
+
+
+def test_send__offer_cancelled_meanwhile__sends_not_even_the_approval(platform, place):
+    _, offer = place.post(place.ada)
+    order = platform.buy(1, 200)
+    place.market.cancel(offer, sender=place.ada)
+
+    with pytest.raises(TransactionRefused):
+        order.send()
+
+    assert (order.sent, place.coin.allowance(place.ben, place.market)) == ([], 0)
+
+
+def test_send__old_order__is_refused(platform, place, monkeypatch):
+    place.post(place.ada)
+    order, now = platform.buy(1, 200), time.time()
+    monkeypatch.setattr(time, "time", lambda: now + 601)
+
+    with pytest.raises(Conflict, match="10 minutes old"):
+        order.send()
+
+
+def test_send__interrupted_between_steps__does_not_go_on_in_a_later_call(
+    platform, place, monkeypatch
+):
+    place.post(place.ada)
+    order, send = platform.buy(1, 200), Signer.send
+
+    def press_ctrl_c():
+        raise KeyboardInterrupt
+
+    async def send_slowly(signer, client, step):
+        receipt = await send(signer, client, step)
+        asyncio.get_running_loop().call_soon(press_ctrl_c)
+        await asyncio.sleep(0.01)
+        return receipt
+
+    monkeypatch.setattr(Signer, "send", send_slowly)
+    with pytest.raises(KeyboardInterrupt):
+        order.send()
+
+    assert platform.portfolio().positions == []
+    assert not asyncio.all_tasks(platform._runner._loop)
+
+
+def test_order__dropped__releases_its_connection(platform, place):
+    place.post(place.ada)
+    platform.buy(1, 200)
+    gc.collect()
+
+    platform.offers(1)
+
+    assert not asyncio.all_tasks(platform._runner._loop)
+
+
+async def test_claim__within_a_running_event_loop__pays(connect, place):
+    stream_income(place, 1_900 * USD)
+    chain.mine(timestamp=int(chain.pending_timestamp) + 3 * 86_400)
+    with connect(account=f"TEST::{place.ada.index}") as platform:
+        due = platform.portfolio().claimable_usd6
+        platform.claim().send()
+        again = platform.claim()
+
+    assert place.coin.balanceOf(place.ada) == due > 0
+    assert (again.transactions, "no income to claim" in str(again)) == ([], True)
+
+
+def test_clusters__one_cluster__is_typed_and_prints_as_a_table(platform):
+    clusters = platform.clusters()
+
+    (cluster,) = clusters
+    assert (cluster.id, cluster.symbol, cluster.received_usd6) == (1, "RACK1", 0)
+    assert "H100-SXM5-80GB" in str(clusters)
+    assert platform.cluster("RACK1").supply_units == 1_900 * SHARE
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "words"),
+    [
+        (lambda platform: platform.cluster(9), NotFound, "cluster 9 is not known"),
+        (lambda platform: platform.cluster("RACK9"), NotFound, "no cluster has the symbol"),
+        (lambda platform: platform.cluster(1.0), InvalidInput, "an id or a symbol"),
+        (lambda platform: platform.buy(1), InvalidInput, "either shares or dollars"),
+        (lambda platform: platform.buy(1, dollars=0.1 + 0.2), InvalidInput, "a float is exact"),
+        (lambda platform: platform.buy(1, 5, prize=3), InvalidInput, "price"),
+        (lambda platform: platform.contract("Vault"), NotFound, "It has Auction, Authority"),
+        (lambda platform: platform.contract("ClusterShare"), InvalidInput, "name the cluster"),
+    ],
+)
+def test_verb__wrong_value__raises_a_typed_error(platform, call, error, words):
+    with pytest.raises(error, match=words):
+        call(platform)
+
+
+def test_cluster__symbol_of_two_clusters__is_refused(platform, place, monkeypatch):
+    scenario = place.scenario
+    second = scenario.register_cluster()
+    share = deploy_share(scenario.system, second, "Another", "Rack1", scenario.deployer)
+    scenario.system.registry.registerShare(second, share, sender=scenario.registrar)
+
+    with pytest.raises(InvalidInput, match=r"clusters \[1, 2\] have the symbol"):
+        platform.buy("RACK1", 200)
+
+
+def test_connect__each_kind_of_node_and_account__is_the_same(connect, place, monkeypatch, tmp_path):
+    url, key = chain.provider.http_uri, Account.from_key(place.ben.private_key)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    profiles.add("it", profiles.Profile(url, 31_337, str(place.folder), f"TEST::{place.ben.index}"))
+    web3 = Web3(Web3.HTTPProvider(url))
+
+    for platform in (
+        connect(chain.provider),
+        connect(web3, key),
+        rackstream.connect(),
+        rackstream.connect("it"),
+        rackstream.connect(url, account=key),
+    ):
+        with platform:
+            assert platform.address == place.ben.address
+    with pytest.raises(UnknownAccount):
+        connect(account="nobody")
+    with pytest.raises(InvalidInput, match="class 'bytes'"):
+        connect(account=bytes(key.key))
+
+
+def test_contract__recorded_or_of_a_cluster__is_a_web3_contract(connect, place):
+    with connect(chain.provider.web3) as platform:
+        share, coin = platform.contract("ClusterShare", "RACK1"), platform.contract("Stablecoin")
+
+        assert share.functions.balanceOf(place.ada.address).call() == 1_000 * SHARE
+        assert coin.functions.balanceOf(place.ben.address).call() == FUNDS
+        assert platform.contract("ClusterRegistry").functions.clusterCount().call() == 1
+        with pytest.raises(NotFound, match="is not a Vehicle"):
+            platform.contract("Vehicle", address=share.address)
+
+
+def test_import__of_the_package__loads_nothing_else():
+    program = (
+        "import sys; old = set(sys.modules); import rackstream; print(*sys.modules.keys() - old)"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "rackstream\n"
