@@ -16,6 +16,7 @@ import psutil
 import pytest
 
 from rackstream.dev.localnet.anvil import rpc
+from tests.e2e.installations import wheel  # noqa: F401
 from tests.support.recorded import books, record, records, terminal  # noqa: F401
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -1,6 +1,8 @@
-"""The examples of the README and the guides, typed as they stand against `rackstream up`.
+"""The examples of the README, the guides and the library, typed as they stand against `up`.
 
-A block that cannot run follows a line `<!-- not run: REASON -->`.
+They run on a wheel that is installed without the lock file, as users get it. A block that cannot
+run follows a line `<!-- not run: REASON -->`. In a `console` or `pycon` block, the lines below a
+prompt must appear in its output, with any numbers. "…" stands for text that is left out.
 """
 
 from __future__ import annotations
@@ -8,44 +10,61 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.conftest import ROOT
-from tests.support.forked import run_forked
+from tests.e2e.installations import installed, newest_python
 from tests.support.ports import standing_ports
 
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs" / "guides").glob("*.md"))]
+DOCS = ROOT / "docs"
+PAGES = [ROOT / "README.md", DOCS / "library.md", *sorted((DOCS / "guides").glob("*.md"))]
 
-_BLOCK = re.compile(r"^(<!-- not run: .+ -->\n)?```(sh|pycon)\n((?s:.*?))^```$", re.MULTILINE)
+_BLOCK = re.compile(
+    r"^(<!-- not run: .+ -->\n)?```(sh|console|pycon|python)\n((?s:.*?))^```$", re.MULTILINE
+)
 _COPIED = {"OFFER": r"offer ([0-9a-f]+):", "PROOF": r"0x[0-9a-f]{130}\b"}
 """The placeholders that a reader fills in from the output of the previous command."""
 
 
 class Reader:
-    """Follows one page in a new terminal, and answers yes. `own` replaces texts of the page."""
+    """Follows one page in a new terminal, and answers yes. `own` replaces texts of the page.
 
-    def __init__(self, folder: Path, own: dict[str, str]) -> None:
-        self._folder, self._own = folder, own
+    `plain` and `with_ape` are the folders of programs of two installations.
+    """
+
+    def __init__(self, folder: Path, own: dict[str, str], plain: Path, with_ape: Path) -> None:
+        self._folder, self._own, self._plain, self._with_ape = folder, own, plain, with_ape
         self._environment = {**os.environ, "COLUMNS": "200"}
+        for name in ("PYTHONPATH", "PYTHONDONTWRITEBYTECODE"):
+            self._environment.pop(name, None)
         self._said = [""]
 
     def follow(self, page: Path) -> str:
         """Run the page's blocks; returns all that they printed."""
-        for mark, language, block in _BLOCK.findall(page.read_text()):
+        for mark, language, text in _BLOCK.findall(page.read_text()):
             if mark:
                 continue
-            if language == "pycon":
+            block, first = text.replace("\\\n", " "), len(self._said)
+            for printed, own in self._own.items():
+                block = block.replace(printed, own)
+            if language == "python":
+                self._run([self._plain / "python", "-c", block])
+            elif language == "pycon":
                 calls = "\n".join(re.findall(r"^>>> (.+)", block, re.MULTILINE))
-                self._run("rackstream", ["console", "-c", calls], calls)
+                self._run([self._with_ape / "rackstream", "console", "-c", calls])
             else:
-                for line in block.replace("\\\n", " ").splitlines():
+                for line in re.findall(r"^\$ (.+)" if language == "console" else ".+", block, re.M):
                     self._type(self._filled_in(line))
+            if language in ("console", "pycon"):
+                _check_output(block, "".join(self._said[first:]))
         return "".join(self._said)
 
     def _filled_in(self, line: str) -> str:
-        for printed, own in self._own.items():
-            line = line.replace(printed, own)
         for name, pattern in _COPIED.items():
             if name in line:
                 line = line.replace(name, re.findall(pattern, self._said[-1])[0])
@@ -59,23 +78,40 @@ class Reader:
         elif program == "unset":
             del self._environment[words[0]]
         else:
-            self._run(program, words, command)
+            folder = {"rackstream": self._plain, "ape": self._with_ape}.get(program)
+            self._run([folder / program, *words] if folder else ["sh", "-c", command])
             if file:
                 (self._folder / file).write_text(self._said[-1])
 
-    def _run(self, program: str, words: list[str], line: str) -> None:
+    def _run(self, command: list) -> None:
         place = {"cwd": self._folder, "env": self._environment}
-        if program == "rackstream":
-            # A fork saves the imports, which take longer than most commands.
-            done = run_forked(program, *words, typed="y\n" * 9, **place)
-        else:
-            done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, **place)
-        print("$", line, done.stdout, done.stderr, sep="\n")
-        assert done.returncode == 0, line
+        done = subprocess.run(command, input="y\n" * 9, capture_output=True, text=True, **place)
+        print("$", command, done.stdout, done.stderr, sep="\n")
+        assert done.returncode == 0, command
         self._said.append(done.stdout)
 
 
-def test_guides__followed_on_the_local_system__reach_their_results(start, tmp_path):
+def _check_output(block: str, printed: str) -> None:
+    def masked(text: str) -> str:
+        return " ".join(re.sub(r"0x[0-9a-fA-F]*|\d([\d,.]*\d)?", "#", text).split())
+
+    shown = [line for line in block.splitlines() if not line.startswith(("$ ", ">>> "))]
+    parts = [masked(part) for line in shown for part in line.split("…")]
+    assert [part for part in parts if part not in masked(printed)] == []
+
+
+@pytest.fixture
+def programs(wheel, tmp_path_factory):
+    """Without extras on the newest Python, and with ape, which holds some dependencies back."""
+    plain = installed(tmp_path_factory.mktemp("plain"), wheel, python=newest_python())
+    if sys.version_info >= (3, 13):
+        # pip installs no ape there.
+        return plain.environment / "bin", Path(sys.executable).parent
+    with_ape = installed(tmp_path_factory.mktemp("ape"), wheel, extras="[operations]")
+    return plain.environment / "bin", with_ape.environment / "bin"
+
+
+def test_guides__followed_on_the_local_system__reach_their_results(start, programs, tmp_path):
     (node,), (reporter, *_), (gateway, _, web) = map(standing_ports, (1, 4, 3))
     ports = {"anvil": node, "reporter": reporter, "gateway": gateway, "web": web}
     options = [f"--{name}-port={port}" for name, port in ports.items()]
@@ -83,12 +119,17 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, tmp_pa
     up.wait_until("everything up", lambda: "everything is running" in up.text())
     up.wait_until("the API key", lambda: bool(re.search(r"rk_\S+\s", up.text())))
     key = re.findall(r"rk_[\w-]+", up.text())[0]
-    own = {":8545": f":{node}", ":8201": f":{gateway}", "rk_…": key}
+    own = {":8545": f":{node}", ":8101": f":{reporter}", ":8201": f":{gateway}", "rk_…": key}
+    # `ape run deploy` needs these two files of a checkout.
+    (tmp_path / "scripts").mkdir()
+    for name in ("scripts/deploy.py", "ape-config.yaml"):
+        shutil.copy(ROOT / name, tmp_path / name)
 
-    said = {page.stem: Reader(tmp_path, own).follow(page) for page in PAGES}
+    said = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
         "README": "paid to 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
+        "library": "Portfolio of 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
         "customer": " for lease ",
         # The console exits with 0 after an error, so this must be its result.
         "investor": "You sold 200 shares",

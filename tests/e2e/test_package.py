@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
 import subprocess
-import sys
 import sysconfig
 from contextlib import ExitStack
-from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from zipfile import ZipFile
@@ -23,9 +20,8 @@ from ape import chain
 
 from rackstream.kit.processes import is_answering
 from rackstream.version import full_version
-from scripts._toolchain.environment import SUPPORTED, version_of
-from scripts._toolchain.packages import pip_settings, uv_variables
 from tests.e2e.conftest import Command
+from tests.e2e.installations import Installation, installed, newest_python, other_pythons
 from tests.support.model_servers import installed_servers
 from tests.support.ports import standing_ports
 from tests.support.selling import until
@@ -53,88 +49,6 @@ sys.exit([name for name in sys.argv[1:] if rackstream.__main__.main([name, "--he
 """
 
 
-@dataclass(frozen=True)
-class Installation:
-    """A virtual environment with the package, used from an empty folder with a new home."""
-
-    environment: Path
-    folder: Path
-
-    def run(self, program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run a program of the environment."""
-        return subprocess.run(**self.options(program, *arguments), capture_output=True)
-
-    def options(self, program: str, *arguments: str) -> dict:
-        """For `subprocess`; nothing else of Python, Node or Foundry is on PATH."""
-        home = self.folder.with_name("home")
-        home.mkdir(exist_ok=True)
-        inherited = {
-            name: value
-            for name, value in os.environ.items()
-            if not name.startswith(("RACKSTREAM_", "PYTHON", "VIRTUAL_ENV", "SOLCX_"))
-        }
-        return dict(  # noqa: C408
-            args=[str(self.environment / "bin" / program), *arguments],
-            cwd=self.folder,
-            env=inherited
-            | {
-                "HOME": str(home),
-                "XDG_CONFIG_HOME": str(home / ".config"),
-                "APE_ACCOUNTS_investor_PASSPHRASE": "long passphrase",
-                "PATH": os.defpath,
-                # Where this machine gets its packages from.
-                "NPM_CONFIG_USERCONFIG": str(Path.home() / ".npmrc"),
-            },
-            text=True,
-        )
-
-
-@cache
-def indexes():
-    """The package indexes that pip has on this machine, as uv's variables."""
-    pip = [sys.executable, "-m", "pip", "config", "list"]
-    return uv_variables(pip_settings(subprocess.check_output(pip, text=True)))
-
-
-def uv(*arguments, cwd):
-    options = ["--quiet", "--no-config", "--index-strategy", "unsafe-best-match"]
-    command = [sys.executable, "-m", "uv", *arguments, *options]
-    subprocess.run(command, env=indexes() | dict(os.environ), cwd=cwd, check=True)
-
-
-def installed(folder, wheel, *options, extras="", python=sys.executable):
-    """Install the wheel into an environment of `python` below `folder`, ignoring the lock."""
-    environment, empty = folder / "environment", folder / "empty"
-    if not empty.exists():
-        empty.mkdir()
-        subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
-    target = ["--python", environment / "bin" / "python"]
-    uv("pip", "install", *target, *options, f"{wheel}{extras}", cwd=empty)
-    return Installation(environment, empty)
-
-
-@cache
-def other_pythons() -> list[str]:
-    """Interpreters of the other supported versions that this machine has, on PATH or in pyenv."""
-    pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
-    found: dict[tuple[int, int], str] = {}
-    for version in SUPPORTED:
-        name = "python{}.{}".format(*version)
-        candidates = [name, *map(str, sorted(pyenv.glob(f"*/bin/{name}")))]
-        for candidate in candidates:
-            if version_of(candidate) == version != sys.version_info[:2]:
-                found.setdefault(version, candidate)
-    return list(found.values())
-
-
-@pytest.fixture(scope="module")
-def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Built from the source distribution, which has no repository around it."""
-    folder = tmp_path_factory.mktemp("wheel")
-    uv("build", "--python", sys.executable, "--out-dir", folder, cwd=ROOT)
-    return next(folder.glob("rackstream-*.whl"))
-
-
 @pytest.fixture(scope="module")
 def place(tmp_path_factory):
     """The folder of each interpreter's environment. Tests that add extras to it come last."""
@@ -144,8 +58,7 @@ def place(tmp_path_factory):
 @pytest.fixture(scope="module")
 def plain(wheel, place):
     """Without extras, on the newest Python."""
-    is_newest = sys.version_info[:2] == SUPPORTED[-1]
-    python = sys.executable if is_newest else [sys.executable, *other_pythons()][-1]
+    python = newest_python()
     return installed(place(python), wheel, python=python)
 
 
