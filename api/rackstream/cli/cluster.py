@@ -12,9 +12,10 @@ from rackstream.kit.cli.options import cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.features.clusters.reader.blocks import BlockReader
-    from rackstream.features.income.sources import PayerReader
     from rackstream.features.notices.notice import Notice
     from rackstream.features.notices.protections import Protection
+    from rackstream.features.notices.reader import NoticeReader
+    from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.yields import PricedCluster
     from rackstream.kit.cli.run import Run
 
@@ -23,25 +24,31 @@ __all__ = ["cluster", "list_clusters", "view_cluster"]
 
 @cluster.reads("list")
 async def list_clusters(run: Run) -> None:
-    """List all clusters: hardware, status and notices, price and yield, uptime."""
+    """List all clusters: hardware, status and warnings, price and return, uptime."""
     from rackstream.features.clusters.schemas import clusters_answer
     from rackstream.features.income import reader, tables
     from rackstream.features.income.sources import PayerReader
     from rackstream.features.notices.notice import marks
-    from rackstream.features.trades.tables import price_cells
+    from rackstream.features.notices.reader import NoticeReader
+    from rackstream.features.outlooks.reader import OutlookReader
+    from rackstream.features.trades.reader import TradeCache
+    from rackstream.formatting import price
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
-    found = await _for_investors(
-        run, at, PayerReader(run.platform), *range(1, at.cluster_count + 1)
-    )
+    shared, trades = NoticeReader(run.platform, PayerReader(run.platform)), TradeCache(run.platform)
+    found = await _for_investors(at, shared, trades, *range(1, at.cluster_count + 1))
+    outlooks = OutlookReader(shared, trades, shared.leases)
     readings = [priced.cluster.reading for priced, *_ in found]
     document = plain(clusters_answer(at.block, at.cluster_count, 0, readings))
     rows = []
     for listed, (priced, notices, protections) in zip(document["clusters"], found, strict=True):
-        listed |= _fields(priced, notices, protections)
+        prospects = await outlooks.find(at, priced.cluster.reading.id)
+        returns = prospects.outlook.return_range if prospects else "–"
+        listed |= _fields(priced, notices, protections) | {"returnRange": returns}
         grave = [one.title for one in protections if one.standing == "warning"]
-        rows.append((priced.cluster, [*marks(notices), *grave], price_cells(priced)))
+        ask = price(priced.price_usd6) if priced.price_usd6 else "–"
+        rows.append((priced.cluster, [*marks(notices), *grave], (ask, returns)))
     run.show(
         document,
         tables.clusters_table(rows, await run.platform.now())
@@ -57,17 +64,19 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
     from rackstream.features.clusters.schemas import cluster_answer
     from rackstream.features.income import reader, schemas, tables
     from rackstream.features.income.sources import PayerReader
-    from rackstream.features.outlooks.reader import read_prospects
+    from rackstream.features.notices.reader import NoticeReader
+    from rackstream.features.outlooks.reader import OutlookReader
     from rackstream.features.outlooks.schemas import payers_answer
     from rackstream.features.outlooks.tables import payers_table
+    from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.tables import price_cells
     from rackstream.kit.cli.json_output import plain
 
     at = await reader.newest_block(run.platform)
     reading, tranches = await at.waterfall(cluster_id)
-    payers = PayerReader(run.platform)
-    ((priced, notices, protections),) = await _for_investors(run, at, payers, cluster_id)
-    found = await read_prospects(run.platform, at, payers, cluster_id)
+    shared, trades = NoticeReader(run.platform, PayerReader(run.platform)), TradeCache(run.platform)
+    ((priced, notices, protections),) = await _for_investors(at, shared, trades, cluster_id)
+    found = await OutlookReader(shared, trades, shared.leases).read(at, cluster_id)
     waterfall = schemas.waterfall_answer(at.block, reading, tranches)
     run.show(
         plain(cluster_answer(at.block, reading))
@@ -82,16 +91,13 @@ async def view_cluster(run: Run, cluster_id: int) -> None:
 
 
 async def _for_investors(
-    run: Run, at: BlockReader, payers: PayerReader, *cluster_ids: int
+    at: BlockReader, reader: NoticeReader, trades: TradeCache, *cluster_ids: int
 ) -> list[tuple[PricedCluster, list[Notice], list[Protection]]]:
     """The prices, notices and protections of these clusters, by id."""
-    from rackstream.features.notices.reader import NoticeReader
-    from rackstream.features.trades.reader import TradeCache
     from rackstream.features.trades.yields import read_prices
 
     clusters = list((await at.by_id(cluster_ids)).values())
-    prices = await read_prices(TradeCache(run.platform), payers, None, at, clusters)
-    reader = NoticeReader(run.platform, payers)
+    prices = await read_prices(trades, reader.payers, None, at, clusters)
     notices = await reader.of_clusters(at, cluster_ids)
     return [
         (priced, notices[cluster.id], await reader.protections(at, cluster.id))

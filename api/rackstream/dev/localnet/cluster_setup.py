@@ -36,8 +36,8 @@ PRICE = Price(30 * USD, 60 * USD)
 """The price per million input and output tokens. It is OpenAI's price of GPT-4 in November 2023,
 when the trace of requests was recorded."""
 
-MARKET_PRICE = Price(3 * USD, 15 * USD)
-"""The price on `rackstream up`. Its requests then pay about twice the running cost."""
+MARKET_PRICE = Price(1 * USD, 5 * USD)
+"""The price on `rackstream up`: that of a small model today."""
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,7 @@ from itertools import cycle
 
 from rackstream.chain.contracts import MetricsOracle
 from rackstream.chain.views import IncomeKind, MeterReading
+from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import LocalCluster
 from rackstream.dev.localnet.customers.inference import InferenceCustomers
 from rackstream.dev.localnet.customers.leases import LeaseCustomers
@@ -40,7 +41,11 @@ _BACKLOG_SECONDS = 15
 """The pause between two messages about missed hours that are not reported yet."""
 
 _BUY_SECONDS = 3
-"""Pause between two requests of the customers."""
+"""Pause between two rounds of the customers' requests."""
+_SPENT_USD6_PER_SECOND = 2_000
+"""Twice the first cluster's cost and interest, so that each distribution reaches holders."""
+_STARTING_SECONDS = 60
+"""The first round also pays for the cost that has accrued while the services started."""
 
 
 class LeasePayments:
@@ -141,10 +146,20 @@ async def keep_running(
 async def _buy(
     customers: InferenceCustomers, requests: Sequence[LlmRequest], say: Callable[[str], None]
 ) -> None:
-    """Send the recorded requests one after the other, repeatedly."""
+    """Send the recorded requests repeatedly. A round ends once its vouchers have paid for the time
+    since the last one; payments by x402 arrive apart from these."""
+    paid_until, spent_usd6 = time.monotonic() - _STARTING_SECONDS, 0
     for request in cycle(requests):
         try:
             await customers.ask([request])
         except RackstreamError as failure:
             say(str(failure))
+        else:
+            bill = customers.bills.pop()
+            if bill.customer is not dev_accounts.PAYER_BY_REQUEST:
+                spent_usd6 += bill.charge_usd6
+            seconds = min(time.monotonic() - paid_until, _STARTING_SECONDS)
+            if spent_usd6 < seconds * _SPENT_USD6_PER_SECOND:
+                continue
+        paid_until, spent_usd6 = time.monotonic(), 0
         await asyncio.sleep(_BUY_SECONDS)

@@ -27,9 +27,9 @@ BILLING_UNKNOWN: Final = (
 def clusters_table(
     rows: Sequence[tuple[ClusterPage, Sequence[str], tuple[str, str]]], now: int
 ) -> Table:
-    """Each row has a cluster, the marks of its notices, and its price and yield."""
+    """Each row has a cluster, the marks of its notices, and its price and return."""
     table = table_of("Clusters", "id", "share", "GPUs", "status")
-    numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "yield\na year")
+    numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "return\na year")
     for page, marks, prices in rows:
         cluster, share = page.reading, page.reading.share
         spec, meters = cluster.spec, cluster.reports.meters

@@ -37,7 +37,7 @@ from rackstream.features.trades.messages import (
 from rackstream.features.trades.orders import Take, cost_of
 from rackstream.features.trades.plans import TradePlanner, money_obstacle, require_ranges
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade
-from rackstream.formatting import UNIT, dollars, percent, price
+from rackstream.formatting import UNIT, cents, dollars, percent, price
 from rackstream.types import Address, ClusterId
 
 MAX_USD6: Final = 10**9 * UNIT
@@ -120,17 +120,17 @@ class Proposal:
         if self.earlier:
             notes.append(
                 f"This purchase of {price(purchase.budget_usd6)} has already bought shares for"
-                f" {price(self.spent_usd6)}. To buy as much again, give the new purchase a name."
+                f" {cents(self.spent_usd6)}. To buy as much again, give the new purchase a name."
             )
         if self.takes:
             notes.append(
-                f"You pay {price(self.cost_usd6)}. No operator gets more than"
+                f"You pay {cents(self.cost_usd6)}. No operator gets more than"
                 f" {dollars(purchase.cap_usd6)} ({purchase.cap_percent} %) of this purchase."
                 " Each trade is final, even if a later one fails."
             )
         if self.unplaced_usd6 >= MIN_TRADE_USD6:
             notes.append(
-                f"{dollars(self.unplaced_usd6)} stays in your wallet: the open offers, the holding"
+                f"{cents(self.unplaced_usd6)} stays in your wallet: the open offers, the holding"
                 f" rules and the cap of {purchase.cap_percent} % for each operator allow no more."
             )
             if cap := self.sufficient_cap_percent:
@@ -190,7 +190,7 @@ class PurchasePlanner:
         if not proposal.takes:
             return Plan(note="\n".join(["Nothing is bought.", *proposal.notes]))
         terms = [
-            f"Cluster {cluster.id}: {dollars(cost_of(takes))}"
+            f"Cluster {cluster.id}: {cents(cost_of(takes))}"
             f" ({percent(cost_of(takes), purchase.budget_usd6)}), {cluster.gpu_model} in"
             f" {cluster.region}, operated by {' and '.join(cluster.operators)}. The book value of"
             f" a share is {price(cluster.book_usd6)}."
