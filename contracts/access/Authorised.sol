@@ -15,6 +15,11 @@ abstract contract Authorised is AccessManaged {
 
     constructor(IAuthority authority_) AccessManaged(address(authority_)) {}
 
+    /// @notice Always reverts: another authority could give anybody every power.
+    function setAuthority(address) public virtual override {
+        revert AccessManagedUnauthorized(msg.sender);
+    }
+
     modifier onlyPower(uint32 power, ClusterId clusterId) {
         _checkPower(power, clusterId);
         _;

@@ -10,6 +10,9 @@ import {Powers} from "./Powers.sol";
 /// @dev The admin of a cluster role is derived from the role's id, not stored. Registering a cluster therefore needs no
 ///      configuration that could be forgotten or changed.
 contract Authority is AccessManager, IAuthority {
+    mapping(uint64 roleId => bool) private _hasContract;
+    mapping(address target => mapping(bytes4 selector => bool)) private _hasRole;
+
     constructor(address initialAdmin) AccessManager(initialAdmin) {}
 
     /// @inheritdoc AccessManager
@@ -40,9 +43,32 @@ contract Authority is AccessManager, IAuthority {
         override
         returns (bool)
     {
-        if (Powers.isOverCluster(roleId) && executionDelay != 0) {
-            revert Authority_DelayOnClusterRole(roleId, executionDelay);
+        if (Powers.isOverCluster(roleId)) {
+            if (executionDelay != 0) revert Authority_DelayOnClusterRole(roleId, executionDelay);
+            // With a long delay, the admin could keep a cluster from appointing anybody.
+            grantDelay = 0;
+        } else if (Powers.isOfContract(roleId)) {
+            if (_hasContract[roleId]) revert Authority_RoleIsFinal(roleId);
+            (_hasContract[roleId], grantDelay, executionDelay) = (true, 0, 0);
         }
         return super._grantRole(roleId, account, grantDelay, executionDelay);
+    }
+
+    /// @inheritdoc AccessManager
+    function _revokeRole(uint64 roleId, address account) internal override returns (bool) {
+        if (Powers.isOfContract(roleId)) revert Authority_RoleIsFinal(roleId);
+        return super._revokeRole(roleId, account);
+    }
+
+    /// @inheritdoc AccessManager
+    function _setTargetFunctionRole(address target, bytes4 selector, uint64 roleId) internal override {
+        if (_hasRole[target][selector]) revert AccessManagerLockedFunction(selector);
+        _hasRole[target][selector] = true;
+        super._setTargetFunctionRole(target, selector, roleId);
+    }
+
+    /// @inheritdoc AccessManager
+    function _setTargetClosed(address, bool) internal pure override {
+        revert AccessManagerLockedFunction(msg.sig);
     }
 }

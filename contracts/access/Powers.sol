@@ -46,6 +46,12 @@ library Powers {
         return uint64(power) << 32 | ClusterId.unwrap(clusterId);
     }
 
+    /// @notice Whether `roleId` belongs to one of the system's contracts.
+    function isOfContract(uint64 roleId) internal pure returns (bool) {
+        return roleId == CLUSTER_REGISTRY_ROLE || roleId == ENFORCEMENT_ROLE
+            || roleId == REPORTER_REGISTRY_ROLE || roleId == DISPUTES_ROLE;
+    }
+
     /// @notice Whether `roleId` is a power over one cluster.
     function isOverCluster(uint64 roleId) internal pure returns (bool) {
         return roleId != type(uint64).max && uint32(roleId) != 0;

@@ -120,10 +120,10 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         leftUsd6 = priceUsd6;
         (bool hasDefault, bool isEnforceable) = (false, enforced == address(0));
         (address unpaid, uint256 unpaidUsd6) = (address(0), 0);
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
             IFacility facility = IFacility(facilities[i]);
-            uint256 debtUsd6 = facility.debtUsd6();
+            uint256 debtUsd6 = _debtOf(facility);
             if (enforced != address(0) && _isInDefault(facility, debtUsd6)) {
                 hasDefault = true;
                 // Any default keeps an auction alive. Otherwise a friendly lender could enforce a small loan, have it
@@ -181,6 +181,9 @@ contract Auction is IAuction, ReentrancyGuardTransient {
         amountUsd6 = refundableUsd6[bidder];
         if (amountUsd6 == 0) revert Auction_NothingToWithdraw(bidder);
         address payee = Payees.payeeOf(_share(), bidder);
+        // The payee was chosen for income, so only the bidder itself can send a bid there.
+        address wallet = Payees.successorOf(_share(), bidder);
+        if (msg.sender != wallet) payee = wallet;
         refundableUsd6[bidder] = 0;
         heldUsd6 -= amountUsd6;
         emit BidWithdrawn(bidder, payee, amountUsd6);
@@ -229,9 +232,9 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     }
 
     function _repayLenders(uint256 leftUsd6) private {
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
-            uint256 amountUsd6 = Math.min(leftUsd6, IFacility(facilities[i]).debtUsd6());
+            uint256 amountUsd6 = Math.min(leftUsd6, _debtOf(IFacility(facilities[i])));
             if (amountUsd6 == 0) continue;
             _approve(facilities[i], amountUsd6);
             leftUsd6 -= IFacility(facilities[i]).repay(amountUsd6);
@@ -263,10 +266,10 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     /// @dev Whether the newest auction was enforced, and no facility is in default any more.
     function _isCured() private view returns (bool) {
         if (!_wasEnforced) return false;
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
             IFacility facility = IFacility(facilities[i]);
-            if (_isInDefault(facility, facility.debtUsd6())) return false;
+            if (_isInDefault(facility, _debtOf(facility))) return false;
         }
         return true;
     }
@@ -318,6 +321,14 @@ contract Auction is IAuction, ReentrancyGuardTransient {
     function _distribute() private {
         // slither-disable-next-line unused-return
         WATERFALL.distribute(VEHICLE.clusterId());
+    }
+
+    function _facilities() private view returns (address[] memory) {
+        return VEHICLE.facilities();
+    }
+
+    function _debtOf(IFacility facility) private view returns (uint256) {
+        return facility.debtUsd6();
     }
 
     function _share() private view returns (IClusterShare) {

@@ -9,6 +9,8 @@ import {Epochs} from "../libraries/Epochs.sol";
 import {IMetricsOracle} from "../oracle/interfaces/IMetricsOracle.sol";
 import {ClusterSpec, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
 import {IRelatedParties} from "../registry/interfaces/IRelatedParties.sol";
+import {IWaterfall} from "../revenue/interfaces/IWaterfall.sol";
+import {IEnforcement} from "../share/interfaces/IEnforcement.sol";
 import {ClusterId} from "../types/ClusterId.sol";
 import {Collateral} from "./Collateral.sol";
 import {IAuction} from "./IAuction.sol";
@@ -17,6 +19,12 @@ import {IFacility} from "./IFacility.sol";
 import {ILendingVault, LendingLimit} from "./ILendingVault.sol";
 import {IOffering} from "./IOffering.sol";
 import {Consent, Delivery, Hardware, IVehicle, NOTICE, Office, RoutineLimits, SILENCE} from "./IVehicle.sol";
+
+/// @notice The system's contracts, as the shares of all releases name them.
+interface IShareSystem {
+    function ENFORCEMENT() external view returns (address);
+    function WATERFALL() external view returns (address);
+}
 
 /// @notice See ICovenants.
 contract Covenants is ICovenants {
@@ -56,7 +64,10 @@ contract Covenants is ICovenants {
     /// @inheritdoc ICovenants
     function kindOf(address target, bytes calldata data) public view returns (CallKind) {
         bytes4 selector = bytes4(data);
+        // Until then, the sponsor could name itself as the governor.
+        if (_clusterId() == ClusterId.wrap(0)) revert IVehicle.Vehicle_CallNotAllowed(target, selector);
         if (target == address(VEHICLE)) {
+            if (selector == IVehicle.replaceTransferAgent.selector) return CallKind.ReplaceTransferAgent;
             if (selector == IVehicle.windUp.selector) return CallKind.WindUp;
             if (selector == IVehicle.changeSponsor.selector) return CallKind.ReplaceSponsor;
         } else if (target == address(OFFERING)) {
@@ -80,11 +91,19 @@ contract Covenants is ICovenants {
             }
         } else if (target == RELATED) {
             if (selector == IRelatedParties.declare.selector) return CallKind.DeclareRelated;
+        } else if (selector == IEnforcement.cancelTransfers.selector) {
+            if (target == _system().ENFORCEMENT()) return CallKind.CancelTransfers;
+        } else if (selector == IWaterfall.drawReserve.selector) {
+            if (target == _system().WATERFALL()) return CallKind.DrawReserve;
         } else if (selector == IFacility.open.selector && _rankOf(target) != NEVER) {
             address account = address(uint160(_argument(data, PAYEE_ARGUMENT)));
             return _rankOf(account) == NEVER ? CallKind.Other : CallKind.Refinance;
         }
         revert IVehicle.Vehicle_CallNotAllowed(target, selector);
+    }
+
+    function _system() private view returns (IShareSystem) {
+        return IShareSystem(VEHICLE.share());
     }
 
     /// @dev Reads the word that the target will read. The target rejects a word with bits beyond its type.
@@ -96,13 +115,17 @@ contract Covenants is ICovenants {
     function readyAt(address target, bytes calldata data) external view returns (uint256 ready) {
         CallKind kind = kindOf(target, data);
         Consent memory holders = _consentOf(target, data, Office.Holders);
+        if (kind == CallKind.CancelTransfers) {
+            if (!holders.agreed) revert IVehicle.Vehicle_ConsentMissing(Office.Holders);
+            return holders.givenAt;
+        }
         Office missing;
         (ready, missing) = _withOffices(kind, target, data, holders.agreed);
         uint256 noticeEndsAt = holders.givenAt + NOTICE;
         if (kind == CallKind.ChangePayee) ready = Math.max(ready, noticeEndsAt);
-        if (holders.agreed && kind >= CallKind.ReplaceSponsor && kind <= CallKind.AppointOperator) {
-            ready = Math.min(ready, noticeEndsAt);
-        }
+        bool isRole = (kind >= CallKind.ReplaceSponsor && kind <= CallKind.AppointOperator)
+            || kind == CallKind.ReplaceTransferAgent;
+        if (holders.agreed && isRole) ready = Math.min(ready, noticeEndsAt);
         if (ready == NEVER) revert IVehicle.Vehicle_ConsentMissing(missing);
     }
 
@@ -128,12 +151,12 @@ contract Covenants is ICovenants {
 
     /// @inheritdoc ICovenants
     function lenderAgents() public view returns (address[] memory agents) {
-        agents = VEHICLE.facilities();
+        agents = _facilities();
         uint256 totalUsd6 = VEHICLE.financing().debtUsd6;
         uint256 count = 0;
         for (uint256 i = 0; i < agents.length; ++i) {
-            IFacility facility = IFacility(agents[i]);
-            if (facility.debtUsd6() * DEBT_PARTS > totalUsd6) agents[count++] = facility.agent();
+            address facility = agents[i];
+            if (_debtOf(facility) * DEBT_PARTS > totalUsd6) agents[count++] = IFacility(facility).agent();
         }
         assembly ("memory-safe") {
             mstore(agents, count)
@@ -208,11 +231,9 @@ contract Covenants is ICovenants {
 
     /// @inheritdoc ICovenants
     function checkSweep(address facility) external view {
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         for (uint256 i = facilities.length - 1; facilities[i] != facility; --i) {
-            if (IFacility(facilities[i]).debtUsd6() != 0) {
-                revert ILendingVault.Facility_OwedBehind(facilities[i]);
-            }
+            if (_debtOf(facilities[i]) != 0) revert ILendingVault.Facility_OwedBehind(facilities[i]);
         }
     }
 
@@ -232,7 +253,7 @@ contract Covenants is ICovenants {
                 return (0, LendingLimit.SpecScheduled);
             }
         }
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         (bool isAhead, bool isAuction) = (true, IAuction(VEHICLE.auction()).isSelling());
         for (uint256 i = 0; i < facilities.length; ++i) {
             address other = facilities[i];
@@ -242,10 +263,10 @@ contract Covenants is ICovenants {
             if (!isAhead) continue;
             if (IFacility(other).isSwept()) return (0, LendingLimit.SweptAhead);
             // A loan that stays ahead can default again in a second, and the sale then closes below the new one.
-            if (isAuction && IFacility(other).debtUsd6() != 0) return (0, LendingLimit.AuctionRunning);
+            if (isAuction && _debtOf(other) != 0) return (0, LendingLimit.AuctionRunning);
         }
         // Refinancing is repayment. The old lender cannot stop it by a dispute or an auction.
-        if (refinanced != address(0)) return (IFacility(refinanced).debtUsd6(), LendingLimit.RefinancedDebt);
+        if (refinanced != address(0)) return (_debtOf(refinanced), LendingLimit.RefinancedDebt);
         if (isAuction) return (0, LendingLimit.AuctionRunning);
         return Collateral.lendableDown(VEHICLE, REGISTRY, ORACLE, id);
     }
@@ -264,7 +285,7 @@ contract Covenants is ICovenants {
 
     /// @dev 0 for the most senior facility; NEVER for an account that is none.
     function _rankOf(address account) private view returns (uint256) {
-        address[] memory facilities = VEHICLE.facilities();
+        address[] memory facilities = _facilities();
         for (uint256 i = 0; i < facilities.length; ++i) {
             if (facilities[i] == account) return i;
         }
@@ -280,6 +301,15 @@ contract Covenants is ICovenants {
     function _firstEpoch() private view returns (uint256 epoch) {
         // slither-disable-next-line unused-return
         (epoch,) = REGISTRY.epochRange(_clusterId());
+    }
+
+    /// @dev Each external call is written once: this code must fit into the Vehicle's creation code (EIP-3860).
+    function _facilities() private view returns (address[] memory) {
+        return VEHICLE.facilities();
+    }
+
+    function _debtOf(address facility) private view returns (uint256) {
+        return IFacility(facility).debtUsd6();
     }
 
     function _clusterId() private view returns (ClusterId) {

@@ -162,6 +162,8 @@ contract Facility is ILendingVault, ERC4626, Authorised, ReentrancyGuardTransien
         (,, bool isTranche) = _served();
         if (!isTranche) revert Facility_NotATranche(clusterId);
         bool isRefinancing = _covenants().checkPayee(address(this), terms.payee);
+        // Investors are told that a facility with this symbol adds no debt.
+        if (!isRefinancing && bytes4(bytes(symbol())) == "REFI") revert Facility_InvalidPayee(terms.payee);
 
         _table = _packed(table, terms.rateBps);
         (loan_.rateBps, loan_.graceSeconds) = (terms.rateBps, terms.graceSeconds);

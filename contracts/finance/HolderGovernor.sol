@@ -186,7 +186,12 @@ contract HolderGovernor is IHolderGovernor, GovernorVotes, GovernorCountingSimpl
         if (account == IVehicle(vehicle).sponsor()) return Exclusion.Sponsor;
         if (_holds(Powers.OPERATOR, account)) return Exclusion.Operator;
         uint32 epoch = uint32(Epochs.epochAt(block.timestamp));
-        return RELATED.isRelatedIn(clusterId, account, epoch) ? Exclusion.Related : Exclusion.None;
+        if (!RELATED.isRelatedIn(clusterId, account, epoch)) return Exclusion.None;
+        // Before release 0.6.0, RelatedParties does not say who declared.
+        try RELATED.keepsVote(clusterId, account) returns (bool keepsVote) {
+            if (keepsVote) return Exclusion.None;
+        } catch {}
+        return Exclusion.Related;
     }
 
     function _holds(uint32 power, address account) private view returns (bool isMember) {

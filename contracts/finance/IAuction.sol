@@ -103,8 +103,8 @@ interface IAuction {
     /// @notice `expire` if an enforced auction runs and no facility is in default. Every refinancing calls it.
     function expireIfCured() external;
 
-    /// @notice Pay out the refundable money of `bidder`, to the payee that it set in the cluster's share. For a
-    ///         recovered wallet, pay the replacement's payee. Reverts while the wallet is completely frozen, or blocked
+    /// @notice Pay out the refundable money of `bidder` to it, or to the wallet that replaced it. If that wallet
+    ///         calls, pay the payee that it set in the cluster's share. Reverts while the wallet is completely frozen, or blocked
     ///         and not yet recovered. Anyone can call.
     /// @return amountUsd6 Never zero (NothingToWithdraw instead).
     function withdraw(address bidder) external returns (uint256 amountUsd6);

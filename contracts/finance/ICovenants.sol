@@ -18,7 +18,10 @@ enum CallKind {
     /// `open` with another facility as payee.
     Refinance,
     DeclareRelated,
-    AppointTransferAgent
+    AppointTransferAgent,
+    ReplaceTransferAgent,
+    CancelTransfers,
+    DrawReserve
 }
 
 /// @title Covenants
@@ -29,7 +32,8 @@ enum CallKind {
 ///            after the TRUSTEE's consent, or after it took office. Nobody else's silence counts.
 ///         2. It also needs the holders' yes, unless its kind is Other or DismissOperator.
 ///         3. ChangeDeal also needs all `lenderAgents`. ChangePayee waits for NOTICE_SECONDS after the holders' yes.
-///         4. The holders alone can replace the sponsor, and dismiss or appoint an operator, after NOTICE_SECONDS.
+///         4. The holders alone can replace sponsor and transfer agent, and dismiss or appoint an operator, after
+///            NOTICE_SECONDS. They alone decide CancelTransfers, which has no notice.
 ///
 /// @dev Reverts with the errors of IVehicle and ILendingVault, on whose behalf it answers.
 interface ICovenants {

@@ -14,7 +14,7 @@ enum Exclusion {
     Sponsor,
     /// The wallet is an OPERATOR of the cluster.
     Operator,
-    /// The wallet is a declared related party.
+    /// The wallet declared itself related, or the holders did.
     Related
 }
 

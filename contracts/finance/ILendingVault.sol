@@ -60,7 +60,7 @@ enum LendingLimit {
     ClusterNotLive,
     /// The registrar has replaced the Vehicle.
     VehicleReplaced,
-    /// The oracle's figures are stale or disputed.
+    /// The oracle's figures are stale or refuted.
     OracleStale,
     /// No acceptance test passed in the last TEST_VALID_SECONDS.
     TestTooOld,

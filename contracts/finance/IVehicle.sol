@@ -206,8 +206,8 @@ interface IVehicle {
     function prepare(address governor_, bool availableOnly) external;
 
     /// @notice Bind the Vehicle to its Proposed cluster, once: append `facilities` to the Waterfall, the most senior
-    ///         first, appoint operator and transfer agent, set the holding rules, and offer the shares. Caller: the
-    ///         sponsor, after `prepare`.
+    ///         first, appoint operator and transfer agent, set the holding rules, become the issuer for good, and
+    ///         offer the shares. Caller: the sponsor, after `prepare`.
     /// @dev The planned GPUs and their price are the `gpuCount` and `pricePaidUsd6` of the cluster's specification.
     function constitute(
         ClusterId clusterId_,
@@ -251,12 +251,14 @@ interface IVehicle {
     ///
     ///         | target            | functions                                           |
     ///         |-------------------|-----------------------------------------------------|
-    ///         | the Vehicle       | `windUp`, `changeSponsor`                           |
+    ///         | the Vehicle       | `windUp`, `changeSponsor`, `replaceTransferAgent`   |
     ///         | ClusterRegistry   | `scheduleSpec`                                      |
     ///         | IdentityRegistry  | `scheduleLimits`, `scheduleCountries`, `withdrawRules` |
     ///         | Authority         | `grantRole`, `revokeRole`, of operator and transfer agent |
     ///         | RelatedParties    | `declare`                                           |
     ///         | Offering          | `changePayee`, `postpone`                           |
+    ///         | Enforcement       | `cancelTransfers`                                   |
+    ///         | Waterfall         | `drawReserve`                                       |
     ///         | a facility        | `open`                                              |
     function consent(address target, bytes calldata data, bool agreed) external;
 
@@ -281,6 +283,9 @@ interface IVehicle {
 
     /// @notice Name another sponsor. By `act`.
     function changeSponsor(address sponsor_) external;
+
+    /// @notice Dismiss `previous`, if it is a transfer agent, and appoint `agent`. By `act`.
+    function replaceTransferAgent(address previous, address agent) external;
 
     // ------------------------------------------------------------------ views
 
@@ -320,8 +325,8 @@ interface IVehicle {
     /// @notice The Offering, which sells the cluster's shares.
     function offering() external view returns (address);
 
-    /// @notice Whether the registry names this contract as the cluster's issuer. If not, the registrar has replaced it:
-    ///         no new money may go to a payee.
+    /// @notice Whether the registry names this contract as the cluster's issuer. A registry before release 0.6.0
+    ///         lets the registrar replace it; no new money may then go to a payee.
     function isIssuer() external view returns (bool);
 
     function hardware() external view returns (Hardware memory);

@@ -4,6 +4,7 @@ pragma solidity 0.8.37;
 import {IERC20} from "@openzeppelin/contracts/token/ERC20/IERC20.sol";
 import {SafeERC20} from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
 import {Address} from "@openzeppelin/contracts/utils/Address.sol";
+import {LowLevelCall} from "@openzeppelin/contracts/utils/LowLevelCall.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {ReentrancyGuardTransient} from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 import {Authorised} from "../access/Authorised.sol";
@@ -161,22 +162,28 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
             WATERFALL.appendTranche(clusterId_, facilities_[i]);
         }
         if (_availableOnly) WATERFALL.payAvailableOnly(clusterId_);
-        IAuthority authority_ = IAuthority(authority());
-        authority_.grantRole(Powers.over(Powers.OPERATOR, clusterId_), charter.operator, 0);
-        authority_.grantRole(Powers.over(Powers.TRANSFER_AGENT, clusterId_), charter.transferAgent, 0);
+        _appoint(Powers.OPERATOR, charter.operator);
+        _appoint(Powers.TRANSFER_AGENT, charter.transferAgent);
         HoldingLimits memory limits = charter.limits;
         limits.lockedUntilDay = [LOCKED, LOCKED, LOCKED];
         IDENTITIES.scheduleLimits(share_, limits);
         if (charter.excludedCountries.length != 0) {
             IDENTITIES.scheduleCountries(share_, charter.excludedCountries, true);
         }
+        // A registry before release 0.6.0 reverts without a reason. So does a lack of gas, but then `offer` fails too.
+        try REGISTRY.fixIssuer(clusterId_) {}
+        catch (bytes memory reason) {
+            if (reason.length != 0) LowLevelCall.bubbleRevert(reason);
+        }
         OFFERING.offer(clusterId_, spec.gpuCount, terms);
     }
 
+    function _appoint(uint32 power, address account) private {
+        if (account == address(0)) revert Vehicle_ZeroAddress();
+        IAuthority(authority()).grantRole(Powers.over(power, clusterId), account, 0);
+    }
+
     function _checkCharter(Charter calldata charter, ClusterSpec memory spec) private pure {
-        if (charter.operator == address(0) || charter.transferAgent == address(0)) {
-            revert Vehicle_ZeroAddress();
-        }
         _check("testEpochs", charter.testEpochs, 1, MAX_TEST_EPOCHS);
         // With caps below the registered terms, the TRUSTEE could not even register the serial numbers.
         _check("maxTariffUsd6PerKwh", charter.maxTariffUsd6PerKwh, spec.tariffUsd6PerKwh, type(uint32).max);
@@ -314,6 +321,12 @@ contract Vehicle is Consents, ReentrancyGuardTransient {
         if (sponsor_ == address(0)) revert Vehicle_ZeroAddress();
         emit SponsorChanged(sponsor, sponsor_);
         (sponsor, sponsorSince) = (sponsor_, uint40(block.timestamp));
+    }
+
+    /// @inheritdoc IVehicle
+    function replaceTransferAgent(address previous, address agent) external onlySelf {
+        IAuthority(authority()).revokeRole(Powers.over(Powers.TRANSFER_AGENT, clusterId), previous);
+        _appoint(Powers.TRANSFER_AGENT, agent);
     }
 
     /// @inheritdoc IVehicle

@@ -14,9 +14,10 @@ import {IMetricsOracle} from "../oracle/interfaces/IMetricsOracle.sol";
 import {Cluster, ClusterStatus, IClusterRegistry} from "../registry/interfaces/IClusterRegistry.sol";
 import {ICapitalProceeds} from "../revenue/interfaces/ICapitalProceeds.sol";
 import {IClusterShare} from "../share/interfaces/IClusterShare.sol";
+import {LoanWallet} from "../share/LoanWallet.sol";
 import {ClusterId} from "../types/ClusterId.sol";
+import {Arrears, currentWallet} from "./Arrears.sol";
 import {IShareLoans, LoanOffer, RepaymentSource, ShareLoan} from "./interfaces/IShareLoans.sol";
-import {LoanWallet} from "./LoanWallet.sol";
 import {OfferBook} from "./OfferBook.sol";
 import {RefusablePayment} from "./RefusablePayment.sol";
 import {ShareLoanMath} from "./ShareLoanMath.sol";
@@ -27,6 +28,7 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     using SafeERC20 for IERC20;
     using SafeERC20 for IClusterShare;
     using RefusablePayment for IERC20;
+    using Arrears for Arrears.Account;
     using ShareLoanMath for ShareLoan;
 
     uint256 public constant MIN_NOTICE_DAYS = 7;
@@ -60,9 +62,7 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     ICapitalProceeds public immutable CAPITAL;
     IERC20 public immutable STABLECOIN;
 
-    /// @inheritdoc IShareLoans
-    mapping(address lender => uint256) public owedUsd6;
-
+    mapping(address lender => Arrears.Account) private _arrears;
     mapping(ClusterId clusterId => mapping(address borrower => ShareLoan)) private _loans;
 
     constructor(
@@ -274,12 +274,15 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     }
 
     /// @inheritdoc IShareLoans
-    function payOwed(address lender) external nonReentrant returns (uint256 amountUsd6) {
-        amountUsd6 = owedUsd6[lender];
+    function payOwed(address lender) external returns (uint256 amountUsd6) {
+        return payOwedIn(lender, IClusterShare(address(0)));
+    }
+
+    /// @inheritdoc IShareLoans
+    function payOwedIn(address lender, IClusterShare share) public nonReentrant returns (uint256 amountUsd6) {
+        amountUsd6 = _arrears[lender].pay(lender, STABLECOIN, share);
         if (amountUsd6 == 0) revert ShareLoans_NothingOwed(lender);
-        delete owedUsd6[lender];
         emit OwedPaid(lender, amountUsd6);
-        STABLECOIN.safeTransfer(lender, amountUsd6);
     }
 
     /// @dev Does not revert if the loan wallet is frozen or blacklisted: that must not stop a sale or a release.
@@ -309,13 +312,14 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         if (debt == 0) delete _loans[position.clusterId][position.borrower];
         emit Repaid(position.clusterId, position.borrower, lender, source, interestUsd6, principalUsd6, debt);
         if (source == RepaymentSource.Forgiveness) return;
-        if (!STABLECOIN.tryMove(payer, lender, amountUsd6)) _defer(payer, lender, amountUsd6);
+        address wallet = currentWallet(position.share, lender);
+        if (wallet != address(0) && STABLECOIN.tryMove(payer, wallet, amountUsd6)) return;
+        _defer(position.share, payer, lender, amountUsd6);
     }
 
     /// @dev If the fault was the payer's, this reverts with the stablecoin's error.
-    function _defer(address payer, address lender, uint256 amountUsd6) private {
-        owedUsd6[lender] += amountUsd6;
-        emit PaymentDeferred(lender, amountUsd6, owedUsd6[lender]);
+    function _defer(IClusterShare share, address payer, address lender, uint256 amountUsd6) private {
+        emit PaymentDeferred(lender, amountUsd6, _arrears[lender].add(share, amountUsd6));
         uint256 before = STABLECOIN.balanceOf(address(this));
         STABLECOIN.safeTransferFrom(payer, address(this), amountUsd6);
         // A short payment would later be made up from other lenders' money.
@@ -328,7 +332,8 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
         if (holder == address(0)) return false;
         address payee = position.share.payeeOf(holder);
         // Paying the loan wallet itself would report the same money again and again.
-        if (payee == position.wallet || !STABLECOIN.tryMove(payer, payee, amountUsd6)) return false;
+        if (payee == position.wallet || !position.share.canSend(payee)) return false;
+        if (!STABLECOIN.tryMove(payer, payee, amountUsd6)) return false;
         emit SurplusPaid(position.clusterId, position.borrower, payee, amountUsd6);
         return true;
     }
@@ -469,6 +474,11 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
     }
 
     /// @inheritdoc IShareLoans
+    function owedUsd6(address lender) external view returns (uint256) {
+        return _arrears[lender].totalUsd6;
+    }
+
+    /// @inheritdoc IShareLoans
     function loanOf(ClusterId clusterId, address borrower) external view returns (ShareLoan memory) {
         return _loans[clusterId][borrower];
     }
@@ -511,7 +521,8 @@ contract ShareLoans is IShareLoans, OfferBook, Multicall, ReentrancyGuardTransie
 
     function _ownLoan(Position memory position) private view returns (ShareLoan storage loan) {
         loan = _openLoan(position);
-        if (msg.sender != loan.lender) revert ShareLoans_NotTheLender(msg.sender, loan.lender);
+        address lender = currentWallet(position.share, loan.lender);
+        if (msg.sender != lender) revert ShareLoans_NotTheLender(msg.sender, lender);
     }
 
     function _collateral(Position memory position) private view returns (uint256) {

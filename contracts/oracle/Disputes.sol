@@ -260,6 +260,7 @@ contract Disputes is IDisputes, Authorised, ReentrancyGuardTransient {
             figures = _posted(clusterId, epoch);
         }
         emit Refuted(clusterId, epoch, msg.sender, root, figures, found.deadlineAt);
+        ORACLE.markRefuted(clusterId, epoch);
     }
 
     function _settle(

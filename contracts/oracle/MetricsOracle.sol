@@ -50,7 +50,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     using PendingQueues for PendingFigures;
     using {members} for ReporterSet;
 
-    /// @notice Age above which a cluster's reading is stale, in seconds. The dispute window is added to it.
+    /// @notice Age above which a cluster's newest posted figures are stale, in seconds.
     uint256 public constant STALE_SECONDS = 3 * Epochs.EPOCH_SECONDS;
 
     /// @notice Longest dispute window, in seconds.
@@ -168,7 +168,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         if (block.timestamp >= pending.finalAt) {
             revert MetricsOracle_WindowOver(clusterId, epoch, pending.finalAt);
         }
-        if (queue.held[epoch] != Hold.None) revert MetricsOracle_Held(clusterId, epoch);
+        if (queue.held[epoch].hold != Hold.None) revert MetricsOracle_Held(clusterId, epoch);
         if (_queuedRoots[epoch][pending.rootIndex] != root) {
             revert MetricsOracle_OtherReport(clusterId, epoch, root);
         }
@@ -178,9 +178,17 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     }
 
     /// @inheritdoc IMetricsOracle
+    function markRefuted(ClusterId clusterId, uint32 epoch) external restricted {
+        PendingQueue storage queue = _queues[clusterId];
+        if (queue.held[epoch].hold == Hold.None) revert MetricsOracle_NotHeld(clusterId, epoch);
+        queue.held[epoch].isRefuted = true;
+        ++queue.refutedCount;
+    }
+
+    /// @inheritdoc IMetricsOracle
     function settle(ClusterId clusterId, uint32 epoch, ClusterFigures figures) external restricted {
         PendingQueue storage queue = _queues[clusterId];
-        if (queue.held[epoch] == Hold.None) revert MetricsOracle_NotHeld(clusterId, epoch);
+        if (queue.held[epoch].hold == Hold.None) revert MetricsOracle_NotHeld(clusterId, epoch);
         if (!figures.isCoherent() || ClusterId.unwrap(figures.clusterId()) != ClusterId.unwrap(clusterId)) {
             revert MetricsOracle_Incoherent(0, figures);
         }
@@ -238,9 +246,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     /// @inheritdoc IMetricsOracle
     function nextEpoch(ClusterId clusterId) external view returns (uint32) {
         (uint32 firstEpoch, uint32 lastEpoch) = REGISTRY.epochRange(clusterId);
-        uint32 posted = _meters[clusterId].reading.epoch();
-        uint32 lastQueued = _queues[clusterId].lastEpoch;
-        if (lastQueued > posted) posted = lastQueued;
+        uint32 posted = _lastPosted(clusterId);
         uint32 next = posted == 0 ? firstEpoch : posted + 1;
         return lastEpoch != 0 && next > lastEpoch ? 0 : next;
     }
@@ -264,22 +270,33 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
     }
 
     /// @inheritdoc IMetricsOracle
-    function ageSeconds(ClusterId clusterId) public view returns (uint256) {
+    function ageSeconds(ClusterId clusterId) external view returns (uint256) {
+        return _ageSeconds(clusterId, _meters[clusterId].reading.epoch());
+    }
+
+    /// @param newest The last epoch that counts as measured; 0 if there is none.
+    function _ageSeconds(ClusterId clusterId, uint32 newest) private view returns (uint256) {
         (uint32 firstEpoch, uint32 lastEpoch) = REGISTRY.epochRange(clusterId);
         if (firstEpoch == 0) return 0;
-        uint32 lastFinal = _meters[clusterId].reading.epoch();
-        uint256 measuredUntil = lastFinal == 0 ? Epochs.startOf(firstEpoch) : Epochs.endOf(lastFinal);
+        uint256 measuredUntil = newest == 0 ? Epochs.startOf(firstEpoch) : Epochs.endOf(newest);
         bool complete = lastEpoch != 0 && measuredUntil >= Epochs.endOf(lastEpoch);
         return complete || block.timestamp < measuredUntil ? 0 : block.timestamp - measuredUntil;
     }
 
     /// @inheritdoc IMetricsOracle
     function isStale(ClusterId clusterId) external view returns (bool) {
-        return isDisputed(clusterId) || ageSeconds(clusterId) > STALE_SECONDS + _settings.disputeWindowSeconds;
+        return _queues[clusterId].refutedCount != 0
+            || _ageSeconds(clusterId, _lastPosted(clusterId)) > STALE_SECONDS;
+    }
+
+    function _lastPosted(ClusterId clusterId) private view returns (uint32) {
+        (uint32 lastFinal, uint32 lastQueued) =
+            (_meters[clusterId].reading.epoch(), _queues[clusterId].lastEpoch);
+        return lastQueued > lastFinal ? lastQueued : lastFinal;
     }
 
     /// @inheritdoc IMetricsOracle
-    function isDisputed(ClusterId clusterId) public view returns (bool) {
+    function isDisputed(ClusterId clusterId) external view returns (bool) {
         return _queues[clusterId].heldCount != 0;
     }
 
@@ -292,7 +309,7 @@ contract MetricsOracle is IMetricsOracle, Authorised, EIP712 {
         PendingQueue storage queue = _queues[clusterId];
         PendingFigures memory pending = queue.posted[epoch];
         if (pending.finalAt == 0) return (figures, 0, false);
-        return (pending.figures(clusterId), pending.finalAt, queue.held[epoch] != Hold.None);
+        return (pending.figures(clusterId), pending.finalAt, queue.held[epoch].hold != Hold.None);
     }
 
     /// @inheritdoc IMetricsOracle

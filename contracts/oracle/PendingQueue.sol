@@ -11,6 +11,7 @@ import {ClusterId} from "../types/ClusterId.sol";
 /// @param firstTimely The first queued epoch that was posted within its grace period; 0 if there is none.
 /// @param lastTimely The last such epoch, if there is one.
 /// @param heldCount How many of the queued epochs are held.
+/// @param refutedCount How many of those are proven wrong.
 /// @param posted The queued figures by epoch.
 /// @param held The epochs that a dispute holds, even past their window.
 struct PendingQueue {
@@ -19,8 +20,14 @@ struct PendingQueue {
     uint32 firstTimely;
     uint32 lastTimely;
     uint32 heldCount;
+    uint32 refutedCount;
     mapping(uint32 epoch => PendingFigures) posted;
-    mapping(uint32 epoch => Hold) held;
+    mapping(uint32 epoch => Held) held;
+}
+
+struct Held {
+    Hold hold;
+    bool isRefuted;
 }
 
 /// @dev Whether an epoch is held, and if so whether its energy came in time.
@@ -81,7 +88,7 @@ library PendingQueues {
     {
         PendingFigures memory first = queue.posted[epoch];
         if (block.timestamp < first.finalAt) return (false, counted);
-        if (queue.heldCount != 0 && queue.held[epoch] != Hold.None) return (false, counted);
+        if (queue.heldCount != 0 && queue.held[epoch].hold != Hold.None) return (false, counted);
         if (queue.firstTimely == epoch) queue.firstTimely = first.nextTimely;
         delete queue.posted[epoch];
         return (true, first.figures(clusterId));
@@ -91,7 +98,7 @@ library PendingQueues {
     /// @return late Whether it was posted after its grace period, and so is not in the linked list.
     function hold(PendingQueue storage queue, uint32 epoch) internal returns (bool late) {
         late = queue.posted[epoch].nextTimely == 0 && queue.lastTimely != epoch;
-        queue.held[epoch] = late ? Hold.Late : Hold.Timely;
+        queue.held[epoch].hold = late ? Hold.Late : Hold.Timely;
         ++queue.heldCount;
     }
 
@@ -100,8 +107,9 @@ library PendingQueues {
         internal
         returns (ClusterFigures counted)
     {
-        counted = queue.held[epoch] == Hold.Late ? settled.withoutEnergy() : settled;
+        counted = queue.held[epoch].hold == Hold.Late ? settled.withoutEnergy() : settled;
         queue.posted[epoch].values = uint160(ClusterFigures.unwrap(counted));
+        if (queue.held[epoch].isRefuted) --queue.refutedCount;
         delete queue.held[epoch];
         --queue.heldCount;
     }

@@ -30,7 +30,7 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
     ///      |------|----------------------------------------------------------------------------|------|
     ///      | 0    | status, firstEpoch, lastEpoch, authorisedShares, specEpoch, priorSpecEpoch | 200  |
     ///      | 1    | share                                                                      | 160  |
-    ///      | 2    | issuer                                                                     | 160  |
+    ///      | 2    | issuer, wasReplaced, isFixed                                               | 176  |
     struct Entry {
         ClusterStatus status;
         uint32 firstEpoch;
@@ -40,6 +40,8 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
         uint32 priorSpecEpoch;
         address share;
         address issuer;
+        bool wasReplaced;
+        bool isFixed;
     }
 
     /// @inheritdoc IClusterRegistry
@@ -177,12 +179,27 @@ contract ClusterRegistry is IClusterRegistry, Authorised {
         if (previousIssuer != entry.issuer) {
             revert ClusterRegistry_NotTheIssuer(clusterId, previousIssuer, entry.issuer);
         }
-        entry.issuer = issuer;
+        if (entry.isFixed) revert ClusterRegistry_IssuerIsFixed(clusterId, previousIssuer);
+        (entry.issuer, entry.wasReplaced) = (issuer, true);
         emit IssuerReplaced(clusterId, previousIssuer, issuer);
         // Revoke first, so that reappointing the same account works. It may have renounced its role.
         uint64 roleId = Powers.over(Powers.ISSUER, clusterId);
         IAuthority(authority()).revokeRole(roleId, previousIssuer);
         IAuthority(authority()).grantRole(roleId, issuer, 0);
+    }
+
+    /// @inheritdoc IClusterRegistry
+    function fixIssuer(ClusterId clusterId) external onlyPower(Powers.ISSUER, clusterId) {
+        Entry storage entry = _entryIn(clusterId, ClusterStatus.Proposed);
+        // An earlier issuer can have left its own transfer agent, operator or lender behind.
+        if (entry.wasReplaced) revert ClusterRegistry_NotTheFirstIssuer(clusterId);
+        entry.isFixed = true;
+        emit IssuerFixed(clusterId, msg.sender);
+    }
+
+    /// @inheritdoc IClusterRegistry
+    function isIssuerFixed(ClusterId clusterId) external view returns (bool) {
+        return _entries[clusterId].isFixed;
     }
 
     /// @inheritdoc IClusterRegistry

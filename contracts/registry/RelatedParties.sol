@@ -13,6 +13,9 @@ import {IRelatedParties, Relation} from "./interfaces/IRelatedParties.sol";
 contract RelatedParties is IRelatedParties, Authorised {
     IClusterRegistry public immutable REGISTRY;
 
+    /// @inheritdoc IRelatedParties
+    mapping(ClusterId clusterId => mapping(address account => bool)) public keepsVote;
+
     mapping(ClusterId clusterId => mapping(address account => Relation)) private _relations;
 
     constructor(IAuthority authority_, IClusterRegistry registry) Authorised(authority_) {
@@ -25,24 +28,23 @@ contract RelatedParties is IRelatedParties, Authorised {
         if (REGISTRY.statusOf(clusterId) == ClusterStatus.None) {
             revert RelatedParties_UnknownCluster(clusterId);
         }
-        if (msg.sender != account && !_holds(Powers.over(Powers.ISSUER, clusterId))) {
-            if (!_holds(Powers.REGISTRAR_ROLE)) {
-                revert RelatedParties_NotADeclarer(msg.sender, clusterId, account);
-            }
+        bool takesVote = msg.sender == account || _holds(Powers.over(Powers.ISSUER, clusterId));
+        if (!takesVote && !_holds(Powers.REGISTRAR_ROLE)) {
+            revert RelatedParties_NotADeclarer(msg.sender, clusterId, account);
         }
         uint32 present = uint32(Epochs.epochAt(block.timestamp));
         if (fromEpoch > present) revert RelatedParties_InTheFuture(fromEpoch, present);
         Relation storage relation = _relations[clusterId][account];
-        if (relation.isDeclared) {
-            // An ongoing relation must not get a later start, and an ended one must not be overwritten.
-            if (relation.toEpoch == 0) {
-                if (fromEpoch >= relation.fromEpoch) {
-                    revert RelatedParties_NotEarlier(fromEpoch, relation.fromEpoch);
-                }
-            } else if (fromEpoch <= relation.toEpoch) {
-                revert RelatedParties_Overlap(fromEpoch, relation.toEpoch + 1);
-            }
+        bool isOngoing = relation.isDeclared && relation.toEpoch == 0;
+        // An ongoing relation must not get a later start, and an ended one must not be overwritten.
+        if (isOngoing && fromEpoch >= relation.fromEpoch) {
+            bool isConfirmation = takesVote && keepsVote[clusterId][account];
+            if (!isConfirmation) revert RelatedParties_NotEarlier(fromEpoch, relation.fromEpoch);
+            fromEpoch = relation.fromEpoch;
+        } else if (relation.toEpoch != 0 && fromEpoch <= relation.toEpoch) {
+            revert RelatedParties_Overlap(fromEpoch, relation.toEpoch + 1);
         }
+        if (takesVote || !isOngoing) keepsVote[clusterId][account] = !takesVote;
         _relations[clusterId][account] = Relation({isDeclared: true, fromEpoch: fromEpoch, toEpoch: 0});
         emit RelationDeclared(clusterId, account, msg.sender, fromEpoch, documentHash);
     }

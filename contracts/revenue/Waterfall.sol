@@ -36,6 +36,9 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     /// @notice Maximum lifetime income of a cluster, in 10⁻⁶ dollars. The share's stream has the same limit.
     uint256 public constant MAX_RECEIVED_USD6 = 1e18;
 
+    /// @dev In each year, the trustee of an offered cluster can draw one of so many parts of the reserve's target.
+    uint256 private constant RESERVE_PARTS = 4;
+
     uint8 private constant STABLECOIN_DECIMALS = 6;
     uint256 private constant BPS = 10_000;
 
@@ -87,6 +90,7 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     mapping(ClusterId clusterId => Totals) private _totals;
     mapping(ClusterId clusterId => Costs) private _costs;
     mapping(ClusterId clusterId => TrancheAccount[]) private _tranches;
+    mapping(ClusterId clusterId => mapping(uint256 year => uint256)) private _drawnAloneUsd6;
 
     /// @param stablecoin The token for income; it must have 6 decimals.
     constructor(
@@ -364,8 +368,10 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
     function drawReserve(ClusterId clusterId, uint256 amountUsd6, address payee, bytes32 documentHash)
         external
         nonReentrant
-        onlyPower(Powers.TRUSTEE, clusterId)
     {
+        bool isOffered = REGISTRY.isIssuerFixed(clusterId);
+        bool isAgreed = isOffered && msg.sender == REGISTRY.issuerOf(clusterId);
+        if (!isAgreed) _checkPower(Powers.TRUSTEE, clusterId);
         if (amountUsd6 == 0) revert Waterfall_ZeroAmount();
         // Distribute earlier income first, so that the timing of distributions cannot decide whether it refills the
         // reserve.
@@ -373,9 +379,19 @@ contract Waterfall is IWaterfall, InflowPausable, ReentrancyGuardTransient {
         Totals storage totals = _totals[clusterId];
         uint256 held = totals.reserveAssigned - totals.reserveDrawn;
         if (amountUsd6 > held) revert Waterfall_ReserveTooSmall(amountUsd6, held);
+        if (isOffered && !isAgreed) _countDraw(clusterId, amountUsd6);
         totals.reserveDrawn += uint64(amountUsd6);
         emit ReserveDrawn(clusterId, msg.sender, payee, amountUsd6, documentHash, totals.reserveDrawn);
         STABLECOIN.safeTransfer(payee, amountUsd6);
+    }
+
+    function _countDraw(ClusterId clusterId, uint256 amountUsd6) private {
+        uint256 liveAt = Epochs.startOf(REGISTRY.cluster(clusterId).firstEpoch);
+        uint256 year = Math.saturatingSub(block.timestamp, liveAt) / 365 days;
+        uint256 drawn = _drawnAloneUsd6[clusterId][year];
+        uint256 limit = Math.saturatingSub(_costs[clusterId].reserveTargetUsd6 / RESERVE_PARTS, drawn);
+        if (amountUsd6 > limit) revert Waterfall_OverYearlyLimit(amountUsd6, limit);
+        _drawnAloneUsd6[clusterId][year] = drawn + amountUsd6;
     }
 
     // ------------------------------------------------------------------ tranches

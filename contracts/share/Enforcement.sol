@@ -10,6 +10,7 @@ import {ClusterId} from "../types/ClusterId.sol";
 import {IClusterShare} from "./interfaces/IClusterShare.sol";
 import {Freeze, IEnforcement, Order, OrderKind, OrderStatus} from "./interfaces/IEnforcement.sol";
 import {SharesWordLib} from "./Holding.sol";
+import {LoanWallet} from "./LoanWallet.sol";
 
 /// @notice See IEnforcement.
 contract Enforcement is IEnforcement, Authorised {
@@ -20,7 +21,7 @@ contract Enforcement is IEnforcement, Authorised {
     uint256 public constant FREEZE_COOLDOWN = 30 days;
 
     /// @notice Time from proposal to execution, in which a holder can see and contest it.
-    uint256 public constant FORCED_TRANSFER_DELAY = 7 days;
+    uint256 public constant FORCED_TRANSFER_DELAY = 30 days;
     uint256 public constant RECOVERY_DELAY = 14 days;
 
     /// @notice How long an order stays executable after its delay.
@@ -43,6 +44,7 @@ contract Enforcement is IEnforcement, Authorised {
 
     mapping(ClusterId clusterId => mapping(address account => Terms)) private _terms;
     mapping(uint256 orderId => Order) private _orders;
+    mapping(ClusterId clusterId => uint256 orderId) private _cancelledUpTo;
 
     constructor(IAuthority authority_, IClusterRegistry registry, IIdentityRegistry identities)
         Authorised(authority_)
@@ -184,7 +186,7 @@ contract Enforcement is IEnforcement, Authorised {
         if (lost == replacement) revert Enforcement_InvalidParties(lost, replacement);
         // Revert early if the cluster has no share.
         _shareOf(clusterId);
-        _checkSameInvestor(lost, replacement);
+        _checkRecovery(lost, replacement);
         return _propose(clusterId, OrderKind.Recovery, RECOVERY_DELAY, lost, replacement, 0, reference_);
     }
 
@@ -235,6 +237,16 @@ contract Enforcement is IEnforcement, Authorised {
     }
 
     /// @inheritdoc IEnforcement
+    function cancelTransfers(ClusterId clusterId, uint256 lastOrderId)
+        external
+        onlyPower(Powers.ISSUER, clusterId)
+    {
+        if (lastOrderId > orderCount) revert Enforcement_UnknownOrder(lastOrderId);
+        if (lastOrderId > _cancelledUpTo[clusterId]) _cancelledUpTo[clusterId] = lastOrderId;
+        emit TransfersCancelled(clusterId, lastOrderId);
+    }
+
+    /// @inheritdoc IEnforcement
     function executeOrder(uint256 orderId) external {
         Order storage open = _openOrder(orderId);
         if (open.status != OrderStatus.Confirmed) revert Enforcement_NotConfirmed(orderId);
@@ -264,7 +276,9 @@ contract Enforcement is IEnforcement, Authorised {
 
     function _recover(Order memory executed) private {
         (address lost, address replacement) = (executed.owner, executed.to);
-        _checkSameInvestor(lost, replacement);
+        // Otherwise any cluster's offices could block a wallet everywhere, in favour of one without a key.
+        if (msg.sender != replacement) revert Enforcement_NotTheReplacement(msg.sender, replacement);
+        _checkRecovery(lost, replacement);
         IClusterShare share = _shareOf(executed.clusterId);
         uint256 frozen = share.getFrozenTokens(lost);
         if (frozen != SharesWordLib.ALL) revert Enforcement_NotFrozen(lost, SharesWordLib.ALL, frozen);
@@ -289,7 +303,11 @@ contract Enforcement is IEnforcement, Authorised {
         emit FreezeMoved(clusterId, lost, replacement, confirmed, to.expiresAt);
     }
 
-    function _checkSameInvestor(address lost, address replacement) private view {
+    function _checkRecovery(address lost, address replacement) private view {
+        // It has no key to lose, and blocking it would keep the collateral from its lender.
+        if (lost.codehash == keccak256(type(LoanWallet).runtimeCode)) {
+            revert Enforcement_InvalidParties(lost, replacement);
+        }
         bytes16 lostInvestor = IDENTITIES.attestationOf(lost).investorId;
         bytes16 replacementInvestor = IDENTITIES.attestationOf(replacement).investorId;
         if (lostInvestor == 0 || lostInvestor != replacementInvestor) {
@@ -299,11 +317,19 @@ contract Enforcement is IEnforcement, Authorised {
 
     function _openOrder(uint256 orderId) private view returns (Order storage open) {
         open = _orders[orderId];
-        OrderStatus status = open.status;
+        OrderStatus status = _statusOf(orderId);
         if (status == OrderStatus.None) revert Enforcement_UnknownOrder(orderId);
         if (status == OrderStatus.Executed || status == OrderStatus.Cancelled) {
             revert Enforcement_OrderClosed(orderId, status);
         }
+    }
+
+    function _statusOf(uint256 orderId) private view returns (OrderStatus) {
+        Order storage found = _orders[orderId];
+        bool isCancelled =
+            found.kind == OrderKind.ForcedTransfer && orderId <= _cancelledUpTo[found.clusterId];
+        bool isOpen = found.status == OrderStatus.Proposed || found.status == OrderStatus.Confirmed;
+        return isOpen && isCancelled ? OrderStatus.Cancelled : found.status;
     }
 
     // ------------------------------------------------------------------ both
@@ -341,8 +367,9 @@ contract Enforcement is IEnforcement, Authorised {
     }
 
     /// @inheritdoc IEnforcement
-    function order(uint256 orderId) external view returns (Order memory) {
+    function order(uint256 orderId) external view returns (Order memory found) {
         if (orderId == 0 || orderId > orderCount) revert Enforcement_UnknownOrder(orderId);
-        return _orders[orderId];
+        found = _orders[orderId];
+        found.status = _statusOf(orderId);
     }
 }

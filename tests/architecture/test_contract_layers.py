@@ -24,8 +24,8 @@ LAYERS = {
 
 OPEN_TO_ALL = {"types", "libraries", "access"}
 
-SHARED = {"contracts/oracle/Quorum.sol"}
-"""Pure libraries that other modules use: signatures of reporters are checked in one place."""
+SHARED = {"contracts/oracle/Quorum.sol", "contracts/share/LoanWallet.sol"}
+"""Code that other modules use: the check of reporters' signatures, and the wallet without a key."""
 
 
 def _module(path: str) -> str:

@@ -35,7 +35,7 @@ from tests.support.scenario import (
     default_spec,
     travel_to,
 )
-from tests.support.system import System
+from tests.support.system import System, force_role
 
 STEPS = 60
 
@@ -192,7 +192,7 @@ def group(
     relayer: AccountAPI,
 ) -> ReporterGroup:
     keys = tuple(reporter_keys(1))
-    system.authority.grantRole(roles.DISPUTES_ROLE, oracle_admin, 0, sender=admin)
+    force_role(system, roles.DISPUTES_ROLE, oracle_admin)
     oracle.setReporters([key.address for key in keys], sender=oracle_admin)
     return ReporterGroup(oracle, keys, relayer)
 

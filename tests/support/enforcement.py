@@ -17,13 +17,14 @@ from ape.exceptions import CustomError
 from rackstream.chain import roles
 from tests.support.income import SCALE, UINT256_MAX, OpenShare, deploy_open_share
 from tests.support.scenario import USD, Scenario, travel_to
+from tests.support.system import force_role
 
 ALL = 2**64 - 1
 """The frozen amount that stands for all shares, and for their income."""
 NEVER = 2**40 - 1
 DAY = 86_400
 FREEZE_SECONDS = FREEZE_COOLDOWN = 30 * DAY
-FORCED_TRANSFER_DELAY = 7 * DAY
+FORCED_TRANSFER_DELAY = 30 * DAY
 RECOVERY_DELAY = 14 * DAY
 ORDER_LIFE = 90 * DAY
 REFERENCE = b"\x0d" * 32
@@ -88,10 +89,9 @@ def attest_replacement(scenario: Scenario, lost: Wallet, replacement: Wallet) ->
 
 def block_wallet(scenario: Scenario, admin: AccountAPI, wallet: Wallet) -> None:
     """Block a wallet in every share, as Enforcement does after a recovery."""
-    authority = scenario.system.authority
-    authority.grantRole(roles.ENFORCEMENT_ROLE, admin, 0, sender=admin)
+    force_role(scenario.system, roles.ENFORCEMENT_ROLE, admin)
     scenario.system.identity.blockWallet(wallet, sender=admin)
-    authority.revokeRole(roles.ENFORCEMENT_ROLE, admin, sender=admin)
+    force_role(scenario.system, roles.ENFORCEMENT_ROLE, admin, is_held=False)
 
 
 @contextmanager
@@ -184,13 +184,13 @@ class Offices:
         self.confirm(order_id)
         chain.pending_timestamp = self.enforcement.order(order_id).executableAt
 
-    def recover(self, lost: Wallet, replacement: Wallet, by: AccountAPI) -> ReceiptAPI:
+    def recover(self, lost: Wallet, replacement: AccountAPI) -> ReceiptAPI:
         """Freeze completely, propose, confirm, wait and execute."""
         if self.share.getFrozenTokens(lost) != ALL:
             self.freeze(lost)
         order_id = self.propose_recovery(lost, replacement)
         self.ripen(order_id)
-        receipt: ReceiptAPI = self.enforcement.executeOrder(order_id, sender=by)
+        receipt: ReceiptAPI = self.enforcement.executeOrder(order_id, sender=replacement)
         return receipt
 
     def terms(self, account: Wallet) -> tuple[int, int, int, int, bool]:

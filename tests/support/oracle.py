@@ -24,7 +24,7 @@ from eth_utils.crypto import keccak
 
 from rackstream.chain import roles
 from tests.support.scenario import EPOCH_SECONDS
-from tests.support.system import System
+from tests.support.system import System, force_role
 
 GRACE_SECONDS = 86_400
 DAY_SECONDS = 86_400
@@ -102,8 +102,7 @@ def reporter_keys(count: int) -> list[LocalAccount]:
 
 def let_name_reporters(system: System, oracle_admin: AccountAPI, admin: AccountAPI) -> None:
     """Let the oracle's admin set reporters directly, for tests without bonds and delays."""
-    role = roles.REPORTER_REGISTRY_ROLE
-    system.authority.grantRole(role, oracle_admin, 0, sender=admin)
+    force_role(system, roles.REPORTER_REGISTRY_ROLE, oracle_admin)
 
 
 def quorum_of(count: int) -> int:

@@ -4,6 +4,7 @@ from rackstream.chain.roles import ISSUER, OPERATOR, TRANSFER_AGENT, TRUSTEE
 
 OVER_CLUSTER = {
     "ClusterRegistry": {
+        "fixIssuer": ISSUER,
         "goLive": ISSUER,
         "retire": ISSUER,
         "scheduleSpec": ISSUER,
@@ -11,6 +12,7 @@ OVER_CLUSTER = {
     },
     "ClusterShare": {"issue": ISSUER},
     "Enforcement": {
+        "cancelTransfers": ISSUER,
         "freeze": TRANSFER_AGENT,
         "confirmFreeze": TRUSTEE,
         "waiveCooldown": TRUSTEE,

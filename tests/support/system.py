@@ -13,7 +13,7 @@ from eth_utils.crypto import keccak
 
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import OFFERING, SHARE, not_deployed
-from rackstream.chain.roles import REGISTRAR_ROLE
+from rackstream.chain.roles import REPLACEMENT_ROLE
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id
 from tests.support.containers import container
@@ -127,9 +127,23 @@ def selector(contract: ContractInstance, function: str) -> bytes:
     return keccak(text=found.selector)[:4]
 
 
-def lift_replacement_notice(system: System, admin: AccountAPI) -> None:
-    """Let the registrar replace issuers at once, as in a deployment without an Offering."""
-    replace_issuer = [selector(system.registry, "replaceIssuer")]
-    system.authority.setTargetFunctionRole(
-        system.registry, replace_issuer, REGISTRAR_ROLE, sender=admin
-    )
+def lift_replacement_notice(system: System, admin: AccountAPI, registrar: AccountAPI) -> None:
+    """Let the registrar replace issuers at once."""
+    system.authority.revokeRole(REPLACEMENT_ROLE, registrar, sender=admin)
+    system.authority.grantRole(REPLACEMENT_ROLE, registrar, 0, sender=admin)
+
+
+def force_role(system: System, role: int, account: Any, is_held: bool = True) -> None:
+    """Let `account` act as one of the system's contracts. Nobody can grant their roles, so this
+    writes `_roles[role].members[account]` in the Authority's storage."""
+    members = keccak(role.to_bytes(32) + (1).to_bytes(32))
+    slot = int.from_bytes(keccak(int(account.address, 16).to_bytes(32) + members))
+    chain.provider.set_storage(system.authority.address, slot, int(is_held).to_bytes(32))
+
+
+def unfix_issuer(system: System, cluster_id: int) -> None:
+    """Let the registrar replace a Vehicle, as before release 0.6.0: keep only the address in the
+    third slot of `_entries[clusterId]`."""
+    slot = int.from_bytes(keccak(cluster_id.to_bytes(32) + (1).to_bytes(32))) + 2
+    issuer = int(system.registry.issuerOf(cluster_id), 16)
+    chain.provider.set_storage(system.registry.address, slot, issuer.to_bytes(32))

@@ -23,7 +23,8 @@ REPORTER_REGISTRY_ROLE: Final = 9 << 32
 ARBITER_ROLE: Final = 10 << 32
 DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
-"""Replaces issuers, with notice. Only in deployments that have an Offering."""
+"""Replaces issuers, with notice; since release 0.6.0 never a Vehicle. Only in deployments that have
+an Offering."""
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """The registrar's notice of a new issuer. It lets investors react before a Vehicle is replaced."""
 
@@ -85,6 +86,7 @@ RESTRICTED: Final[Mapping[str, Mapping[str, int]]] = {
         "setReporters": REPORTER_REGISTRY_ROLE,
         "setDisputeWindow": ORACLE_ADMIN_ROLE,
         "hold": DISPUTES_ROLE,
+        "markRefuted": DISPUTES_ROLE,
         "settle": DISPUTES_ROLE,
     },
     "Disputes": {

@@ -13,7 +13,13 @@ import {IAccessManager} from "@openzeppelin/contracts/access/manager/IAccessMana
 ///         | OPERATOR of a cluster   | that cluster's ISSUER             |
 ///         | TRUSTEE of a cluster    | REGISTRAR_ROLE                    |
 ///         | TRANSFER_AGENT of one   | that cluster's ISSUER             |
+///
+///         A function gets its role once, and a role of a contract gets one holder, once. No target can be closed or
+///         moved to another authority. After deployment, the admin can therefore only replace people.
 interface IAuthority is IAccessManager {
+    /// @notice The role belongs to a contract for good.
+    error Authority_RoleIsFinal(uint64 roleId);
+
     /// @notice The admin of a cluster's role follows from its id and cannot be set.
     error Authority_AdminIsDerived(uint64 roleId);
 

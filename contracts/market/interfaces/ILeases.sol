@@ -3,6 +3,7 @@ pragma solidity 0.8.37;
 
 import {IERC721} from "@openzeppelin/contracts/token/ERC721/IERC721.sol";
 import {ClusterStatus} from "../../registry/interfaces/IClusterRegistry.sol";
+import {IClusterShare} from "../../share/interfaces/IClusterShare.sol";
 import {ClusterId} from "../../types/ClusterId.sol";
 import {IOfferBook} from "./IOfferBook.sol";
 
@@ -65,7 +66,8 @@ struct Statement {
 ///
 ///         A lease is an ERC-721 token, and needs no attestation. It can be transferred until it is ended or its last hour
 ///         is over. Refunds are rounded down and go to the account that holds the token when they are made. If the
-///         stablecoin refuses a refund, it waits for `payRefund` and stops nothing.
+///         stablecoin refuses a refund, it waits for `payRefund` and stops nothing. After a recovery in the lease's
+///         cluster, the new wallet acts, transfers and is paid. Until then, a blocked wallet's refunds wait too.
 ///
 ///         The contract cannot enforce delivery or access. An operator that does not deliver loses the rent and no more.
 /// @dev Trusts a quorum of the oracle's present reporters to state the missing time. A false statement can only move rent
@@ -128,11 +130,11 @@ interface ILeases is IOfferBook, IERC721 {
     /// @notice The Waterfall received every `earnedUsd6` and `feeUsd6` of the cluster since its previous `RentPassed`.
     /// @param totalUsd6 Passed to the cluster so far. It is also the `ref` of the Waterfall's `IncomeReceived`.
     event RentPassed(ClusterId indexed clusterId, uint256 amountUsd6, uint256 totalUsd6);
-    /// @notice The stablecoin refused a refund. `holder` is now owed `owedUsd6` over all leases.
+    /// @notice A refund could not be paid. `holder` is now owed `owedUsd6` over all leases.
     event RefundDeferred(
         uint256 indexed leaseId, address indexed holder, uint256 amountUsd6, uint256 owedUsd6
     );
-    /// @notice All deferred refunds of `holder` were paid.
+    /// @notice Deferred refunds of `holder` were paid.
     event RefundPaid(address indexed holder, uint256 amountUsd6);
 
     error Leases_NotLive(ClusterId clusterId, ClusterStatus status);
@@ -204,8 +206,11 @@ interface ILeases is IOfferBook, IERC721 {
     ///         refuses; the amount stays due.
     function passRent(ClusterId clusterId) external returns (uint256 amountUsd6);
 
-    /// @notice Send `owedUsd6` to `holder`. Open to all.
+    /// @notice Send `owedUsd6` to `holder` or its new wallet, except the parts that wait for a recovery. Open to all.
     function payRefund(address holder) external returns (uint256 amountUsd6);
+
+    /// @notice As `payRefund`, for one share's cluster alone, in case the payment of another part reverts.
+    function payRefundIn(address holder, IClusterShare share) external returns (uint256 amountUsd6);
 
     /// @notice The lease, or ERC721NonexistentToken. Tokens are never burned.
     function lease(uint256 leaseId) external view returns (Lease memory);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
+import {IClusterShare} from "../../share/interfaces/IClusterShare.sol";
 import {ClusterId} from "../../types/ClusterId.sol";
 import {IOfferBook} from "./IOfferBook.sol";
 
@@ -72,6 +73,7 @@ enum RepaymentSource {
 ///
 ///         **The holder** is the borrower, or the wallet that replaced it in a recovery in this cluster. While the holder
 ///         is completely frozen or blocked, it cannot act, its price is void, and its money waits in the loan wallet.
+///         A recovery in this cluster also replaces the lender. Until then, a blocked lender's money waits for `payOwed`.
 ///
 ///         **No maturity.** The lender can call the loan at any time. If it is not repaid within the notice, the shares
 ///         are sold by a falling auction. The lender has no claim beyond the loan wallet.
@@ -112,7 +114,7 @@ interface IShareLoans is IOfferBook {
     );
     /// @notice `collect` moved `amountUsd6` out of the loan wallet.
     event Collected(ClusterId indexed clusterId, address indexed borrower, uint256 amountUsd6);
-    /// @notice The stablecoin refused to pay `lender`. This contract keeps `owedUsd6` for it in all.
+    /// @notice `lender` could not be paid. This contract keeps `owedUsd6` for it in all.
     event PaymentDeferred(address indexed lender, uint256 amountUsd6, uint256 owedUsd6);
     event OwedPaid(address indexed lender, uint256 amountUsd6);
     event Released(ClusterId indexed clusterId, address indexed borrower, address receiver, uint256 shares);
@@ -227,8 +229,11 @@ interface IShareLoans is IOfferBook {
     ///         way without a valid attestation.
     function releaseTo(ClusterId clusterId, address borrower, address receiver, uint256 shares) external;
 
-    /// @notice Pay `lender` what the stablecoin refused before. Anyone can call.
+    /// @notice Pay `owedUsd6` to `lender` or its new wallet, except the parts that wait for a recovery. Anyone can call.
     function payOwed(address lender) external returns (uint256 amountUsd6);
+
+    /// @notice As `payOwed`, for one share's cluster alone, in case the payment of another part reverts.
+    function payOwedIn(address lender, IClusterShare share) external returns (uint256 amountUsd6);
 
     // ------------------------------------------------------------------ selling collateral
 
@@ -288,7 +293,7 @@ interface IShareLoans is IOfferBook {
     /// @notice The account that acts for `borrower` now; zero while it is completely frozen or blocked.
     function holderOf(ClusterId clusterId, address borrower) external view returns (address);
 
-    /// @notice Repayments that the stablecoin refused to pay to `lender`.
+    /// @notice Repayments that could not be paid to `lender`.
     function owedUsd6(address lender) external view returns (uint256);
 
     /// @notice The id of an offer, posted or not.

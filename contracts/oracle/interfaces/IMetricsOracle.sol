@@ -135,6 +135,9 @@ interface IMetricsOracle {
         external
         returns (ClusterFigures figures, bool late);
 
+    /// @notice Make the cluster stale until these held figures are settled. Caller: the Disputes contract, once.
+    function markRefuted(ClusterId clusterId, uint32 epoch) external;
+
     /// @notice Replace held figures with `figures`, to be counted when their window ends. Energy is dropped if the
     ///         report was late. Caller: the Disputes contract.
     function settle(ClusterId clusterId, uint32 epoch, ClusterFigures figures) external;
@@ -168,8 +171,8 @@ interface IMetricsOracle {
     ///         Final; 0 for a cluster that is not measured (not Live yet, or retired and complete).
     function ageSeconds(ClusterId clusterId) external view returns (uint256);
 
-    /// @notice Whether figures of the cluster are disputed, or `ageSeconds` is above STALE_SECONDS plus the dispute
-    ///         window: new risk must stop, claims and repayment go on.
+    /// @notice Whether figures of the cluster are refuted, or the newest posted ones are older than STALE_SECONDS: new
+    ///         risk must stop, claims and repayment go on. An unproven challenge makes no cluster stale.
     function isStale(ClusterId clusterId) external view returns (bool);
 
     /// @notice Whether some of the cluster's Posted figures are held.

@@ -79,6 +79,7 @@ interface IClusterRegistry {
     event SpecWithdrawn(ClusterId indexed clusterId, uint32 indexed fromEpoch);
     event ShareRegistered(ClusterId indexed clusterId, address indexed share);
     event IssuerReplaced(ClusterId indexed clusterId, address indexed previousIssuer, address indexed issuer);
+    event IssuerFixed(ClusterId indexed clusterId, address indexed issuer);
 
     error ClusterRegistry_UnknownCluster(ClusterId clusterId);
     error ClusterRegistry_WrongStatus(ClusterId clusterId, ClusterStatus status, ClusterStatus required);
@@ -97,6 +98,8 @@ interface IClusterRegistry {
     error ClusterRegistry_NoSharesIssued(ClusterId clusterId);
     /// @notice `account` was named as the issuer to replace; the issuer is `issuer`.
     error ClusterRegistry_NotTheIssuer(ClusterId clusterId, address account, address issuer);
+    error ClusterRegistry_IssuerIsFixed(ClusterId clusterId, address issuer);
+    error ClusterRegistry_NotTheFirstIssuer(ClusterId clusterId);
     error ClusterRegistry_ZeroAddress();
 
     /// @notice Register a cluster as Proposed and make `issuer` its ISSUER. Caller: the REGISTRAR_ROLE.
@@ -140,9 +143,14 @@ interface IClusterRegistry {
     /// @notice Withdraw the scheduled specification before it takes effect. Caller: the cluster's ISSUER.
     function withdrawSpec(ClusterId clusterId) external;
 
-    /// @notice Replace a cluster's issuer. Caller: the REGISTRAR_ROLE.
+    /// @notice Replace a cluster's issuer, unless it is fixed. Caller: the REGISTRAR_ROLE.
     /// @param previousIssuer Must be the current issuer, even if it has renounced its role.
     function replaceIssuer(ClusterId clusterId, address previousIssuer, address issuer) external;
+
+    /// @notice Make the issuer irreplaceable, as every Vehicle does. Caller: the first ISSUER of a Proposed cluster.
+    function fixIssuer(ClusterId clusterId) external;
+
+    function isIssuerFixed(ClusterId clusterId) external view returns (bool);
 
     /// @notice Number of clusters; ids run from 1 to this.
     function clusterCount() external view returns (uint32);

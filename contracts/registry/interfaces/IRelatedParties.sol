@@ -15,7 +15,7 @@ struct Relation {
 /// @title RelatedParties
 /// @notice Lists the customers that are related to a cluster's issuer or operator, so that possible self-dealing can be
 ///         reported separately. Off-chain readers add up that income for each epoch. A related account has no vote in
-///         the cluster's HolderGovernor. The list adds no gas to payments.
+///         the cluster's HolderGovernor, unless it `keepsVote`. The list adds no gas to payments.
 ///
 ///         The account itself, the cluster's issuer or the registrar can declare a relation, also for past epochs. Only
 ///         the registrar can end one, and only for future epochs, so nobody can make past income look better. The
@@ -53,6 +53,9 @@ interface IRelatedParties {
 
     /// @notice End the relation of `account` after the current epoch. Caller: the REGISTRAR_ROLE.
     function end(ClusterId clusterId, address account, bytes32 documentHash) external;
+
+    /// @notice Whether only the registrar has declared the newest relation. The account or the issuer can confirm it.
+    function keepsVote(ClusterId clusterId, address account) external view returns (bool);
 
     /// @notice The newest relation of an account.
     function relationOf(ClusterId clusterId, address account) external view returns (Relation memory);

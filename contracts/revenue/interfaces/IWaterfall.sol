@@ -124,6 +124,8 @@ interface IWaterfall is IRevenueSink {
     error Waterfall_UnsupportedStablecoin(address stablecoin, uint8 decimals, uint8 required);
     error Waterfall_NothingToWithdraw(ClusterId clusterId, address account);
     error Waterfall_ReserveTooSmall(uint256 amountUsd6, uint256 limit);
+    /// @notice Without the holders' yes, the trustee can draw only `limit` more in this year.
+    error Waterfall_OverYearlyLimit(uint256 amountUsd6, uint256 limit);
     error Waterfall_TooManyTranches(ClusterId clusterId, uint256 limit);
     error Waterfall_TrancheOfAnotherCluster(address tranche, ClusterId trancheClusterId, ClusterId clusterId);
     error Waterfall_TrancheKnown(address tranche);
@@ -146,7 +148,8 @@ interface IWaterfall is IRevenueSink {
     function withdrawTranche(ClusterId clusterId, address tranche) external returns (uint256 amountUsd6);
 
     /// @notice Distribute, then draw from the replacement reserve for hardware. Caller: the cluster's TRUSTEE. Once a
-    ///         retired cluster's last epoch is resolved there is nothing left to draw.
+    ///         retired cluster's last epoch is resolved there is nothing left to draw. If the issuer is fixed, the
+    ///         TRUSTEE can draw a quarter of the target in each 365 days since going live, and the issuer any amount.
     /// @param documentHash SHA-256 of the purchase document.
     function drawReserve(ClusterId clusterId, uint256 amountUsd6, address payee, bytes32 documentHash)
         external;

@@ -64,8 +64,9 @@ struct Order {
 ///         existing freeze.
 ///
 ///         **Orders.** The TRANSFER_AGENT proposes an order with the digest of the legal document, and the TRUSTEE
-///         confirms it. After a delay from the proposal (FORCED_TRANSFER_DELAY or RECOVERY_DELAY), anyone can execute
-///         it within ORDER_LIFE. Either role can cancel it. A forced transfer takes only frozen shares, unconfirmed
+///         confirms it. After a delay from the proposal (FORCED_TRANSFER_DELAY or RECOVERY_DELAY), it can be executed
+///         within ORDER_LIFE. Either role can cancel it, and the issuer can cancel forced transfers: a Vehicle
+///         does so on the holders' yes. A forced transfer takes only frozen shares, unconfirmed
 ///         ones first. For a recovery, the lost wallet must be completely frozen and both wallets attested to the same
 ///         investor. The replacement is then completely frozen under the combined terms of both. The lost wallet is
 ///         blocked in every share, and anyone can freeze it in the shares where it is not yet recovered.
@@ -110,6 +111,7 @@ interface IEnforcement {
     );
     event OrderConfirmed(uint256 indexed orderId, address indexed actor);
     event OrderCancelled(uint256 indexed orderId, address indexed actor);
+    event TransfersCancelled(ClusterId indexed clusterId, uint256 lastOrderId);
     event OrderExecuted(uint256 indexed orderId, address indexed actor);
 
     error Enforcement_NoShare(ClusterId clusterId);
@@ -141,6 +143,8 @@ interface IEnforcement {
     error Enforcement_UnknownOrder(uint256 orderId);
     /// @notice The order was executed or cancelled.
     error Enforcement_OrderClosed(uint256 orderId, OrderStatus status);
+    /// @notice Only `replacement` can execute this recovery.
+    error Enforcement_NotTheReplacement(address caller, address replacement);
     error Enforcement_NotConfirmed(uint256 orderId);
     error Enforcement_AlreadyConfirmed(uint256 orderId);
     error Enforcement_TooEarly(uint256 executableAt);
@@ -198,8 +202,12 @@ interface IEnforcement {
     /// @notice Cancel an open order. Caller: the TRANSFER_AGENT or the TRUSTEE of the order's cluster.
     function cancelOrder(uint256 orderId) external;
 
-    /// @notice Execute a confirmed order after its delay. Anyone can call. Errors of the share and the holding rules
-    ///         bubble up unchanged, and the call can be retried.
+    /// @notice Cancel the cluster's open forced transfers up to an existing order, however many there are. Recoveries
+    ///         stay: a thief could vote with the stolen key. Caller: the cluster's ISSUER.
+    function cancelTransfers(ClusterId clusterId, uint256 lastOrderId) external;
+
+    /// @notice Execute a confirmed order after its delay. Caller: anyone for a forced transfer, and the replacement
+    ///         for a recovery. Errors of the share and the holding rules bubble up unchanged, and the call can be retried.
     function executeOrder(uint256 orderId) external;
 
     function freezeOf(ClusterId clusterId, address account) external view returns (Freeze memory);

@@ -58,7 +58,7 @@ contract AttacksTest is FinanceFixture {
     /// @dev Attack 10.
     function test_attack__vehicle_replaced__the_payee_is_not_paid_and_refunds_go_on() external {
         (address alice, address bob) = _sell();
-        registry.replaceIssuer(cluster, address(vehicle), STRANGER);
+        _replaceVehicle(STRANGER);
         require(offering.releasableUsd6(cluster) == 0);
         bytes memory replaced =
             abi.encodeWithSelector(IOffering.Offering_VehicleReplaced.selector, cluster, address(vehicle));

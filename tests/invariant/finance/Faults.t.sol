@@ -152,7 +152,7 @@ contract FaultsTest is OwnersFixture {
 
     function test_accept__vehicle_replaced__records_but_does_not_unlock() external {
         _install(GPUS);
-        registry.replaceIssuer(cluster, address(vehicle), STRANGER);
+        _replaceVehicle(STRANGER);
         _test(GPUS);
         require(vehicle.delivery().recordedGpus == GPUS && !vehicle.delivery().isComplete);
         _warp(SETTLES);
@@ -211,11 +211,12 @@ contract FaultsTest is OwnersFixture {
         senior.transfer(LENDER, 150_000e6);
     }
 
-    function test_F9__dispute_window_of_four_hours__is_added_to_the_allowed_age() external {
+    function test_F9__dispute_window_of_four_hours__makes_no_cluster_stale() external {
         _deliver();
         _open(senior, PRINCIPAL, SUPPLIER, LENDER);
         oracle.setDisputeWindow(4 hours);
-        _warp(time + 7 hours);
+        _report(4, GPUS);
+        _warp(time + 3 hours);
         _expectLendable(senior, PRINCIPAL, LendingLimit.Principal);
         _warp(time + 1);
         _expectLendable(senior, 0, LendingLimit.OracleStale);

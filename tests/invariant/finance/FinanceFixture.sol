@@ -53,7 +53,7 @@ abstract contract FinanceFixture {
     address internal constant SUPPLIER = address(0x50FF);
     address internal constant STRANGER = address(0xBAD);
     uint256 private constant PROVIDER_KEY = 0xB0B;
-    uint256 private constant REPORTER_KEY = 0xCAB;
+    uint256 internal constant REPORTER_KEY = 0xCAB;
 
     TestUsd internal usd;
     Authority internal authority;
@@ -73,6 +73,8 @@ abstract contract FinanceFixture {
     Auction internal auction;
     HolderGovernor internal governor;
     ClusterShare internal share;
+    /// @dev The finished release that `_new` deploys; empty for the sources.
+    string internal contractRelease = vm.envOr("CONTRACT_RELEASE", "");
     uint256 internal time;
     uint32 internal life = 5 * 365 days;
 
@@ -109,8 +111,23 @@ abstract contract FinanceFixture {
     }
 
     /// @dev With `new`, the compiler would build the whole system again for every test contract.
-    function _new(string memory name, bytes memory arguments) internal returns (address) {
-        return vm.deployCode(string.concat(name, ".sol:", name), arguments);
+    function _new(string memory name, bytes memory arguments) internal returns (address deployed) {
+        if (bytes(contractRelease).length == 0) {
+            return vm.deployCode(string.concat(name, ".sol:", name), arguments);
+        }
+        uint256 free;
+        assembly ("memory-safe") {
+            free := mload(0x40)
+        }
+        string memory json =
+            vm.readFile(string.concat("api/rackstream/chain/releases/", contractRelease, ".json"));
+        bytes memory code =
+            bytes.concat(vm.parseJsonBytes(json, string.concat(".", name, ".creationCode")), arguments);
+        // The file takes megabytes, so its memory is freed.
+        assembly ("memory-safe") {
+            deployed := create(0, add(code, 0x20), mload(code))
+            mstore(0x40, free)
+        }
     }
 
     // ------------------------------------------------------------------ setting up
@@ -172,9 +189,13 @@ abstract contract FinanceFixture {
 
     /// @dev For up to $1,280,000 at up to 12 %, with the payments of 36 equal parts at most.
     function _newFacility() internal returns (Facility) {
+        return _newFacility("LOAN");
+    }
+
+    function _newFacility(string memory symbol) internal returns (Facility) {
         LendingSystem memory system = LendingSystem(authority, registry, identities, oracle, waterfall, usd);
         return Facility(
-            _new("Facility", abi.encode("Loan", "LOAN", vehicle, cluster, 1_280_000e6, 1200, 376, system))
+            _new("Facility", abi.encode("Loan", symbol, vehicle, cluster, 1_280_000e6, 1200, 376, system))
         );
     }
 
@@ -317,6 +338,15 @@ abstract contract FinanceFixture {
         _consent(TRUSTEE, target, data);
         _consent(address(governor), target, data);
         vehicle.act(target, data);
+    }
+
+    /// @dev As in an old deployment, whose registry lets the registrar replace a Vehicle.
+    function _replaceVehicle(address issuer) internal {
+        string memory before = contractRelease;
+        contractRelease = "0.5.0";
+        vm.etch(address(registry), _new("ClusterRegistry", abi.encode(authority)).code);
+        contractRelease = before;
+        registry.replaceIssuer(cluster, address(vehicle), issuer);
     }
 
     /// @dev For tests of other rules: as if many auctions had failed.

@@ -171,7 +171,7 @@ contract OfferingTest is FinanceFixture {
     }
 
     function test_subscribe__vehicle_replaced__is_refused() external {
-        registry.replaceIssuer(cluster, address(vehicle), STRANGER);
+        _replaceVehicle(STRANGER);
         vm.expectRevert(abi.encodeWithSelector(IOffering.Offering_VehicleReplaced.selector, cluster, vehicle));
         offering.subscribe(cluster, STRANGER, 10);
     }

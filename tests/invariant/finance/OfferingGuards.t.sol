@@ -53,19 +53,22 @@ contract OfferingGuardsTest is FinanceFixture {
         _refuse(_charter(), abi.encodeWithSelector(IVehicle.Vehicle_NoShare.selector, cluster));
         _register();
         registry.openFunding(cluster);
-        _refuse(_charter(), abi.encodeWithSelector(IOffering.Offering_NotProposed.selector, cluster));
+        _refuse(
+            _charter(),
+            abi.encodeWithSignature("ClusterRegistry_WrongStatus(uint32,uint8,uint8)", cluster, 2, 1)
+        );
     }
 
     function test_constitute__absurd_charter__is_refused_with_the_limits() external {
         _register();
         bytes4 outOfRange = IVehicle.Vehicle_TermOutOfRange.selector;
         Charter memory charter = _charter();
-        (charter.operator, charter.testEpochs) = (address(0), 0);
-        (charter.maxTariffUsd6PerKwh, charter.maxContractedRateUsd6PerGpuHour) = (99_999, 299_999);
+        charter.operator = address(0);
         _refuse(charter, abi.encodeWithSelector(IVehicle.Vehicle_ZeroAddress.selector));
         (charter.operator, charter.transferAgent) = (OPERATOR, address(0));
         _refuse(charter, abi.encodeWithSelector(IVehicle.Vehicle_ZeroAddress.selector));
-        charter.transferAgent = AGENT;
+        (charter.transferAgent, charter.testEpochs) = (AGENT, 0);
+        (charter.maxTariffUsd6PerKwh, charter.maxContractedRateUsd6PerGpuHour) = (99_999, 299_999);
         _refuse(charter, abi.encodeWithSelector(outOfRange, "testEpochs", 0, 1, 8760));
         charter.testEpochs = 8760;
         _refuse(
@@ -200,7 +203,7 @@ contract OfferingGuardsTest is FinanceFixture {
     function test_stateOf__new_issuer_goes_live_too_late__stays_failed() external {
         _sell();
         _warp(DELIVER_BY);
-        registry.replaceIssuer(cluster, address(vehicle), address(this));
+        _replaceVehicle(address(this));
         registry.goLive(cluster);
         _expectAt(DELIVER_BY + 1 hours, OfferingState.Failed);
     }
@@ -208,7 +211,7 @@ contract OfferingGuardsTest is FinanceFixture {
     function test_stateOf__first_hour_starts_at_the_deadline__is_settled() external {
         _sell();
         _warp(DELIVER_BY - 1);
-        registry.replaceIssuer(cluster, address(vehicle), address(this));
+        _replaceVehicle(address(this));
         registry.goLive(cluster);
         _expectAt(DELIVER_BY, OfferingState.Settled);
     }

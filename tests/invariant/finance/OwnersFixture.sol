@@ -28,11 +28,16 @@ abstract contract OwnersFixture is FinanceFixture {
     Facility internal spare;
 
     function _build(bool availableOnly) internal {
+        _build(availableOnly, "LOAN");
+    }
+
+    /// @param spareSymbol With "REFI", the third facility can only refinance.
+    function _build(bool availableOnly, string memory spareSymbol) internal {
         _deploy();
         _register();
         vm.prank(SPONSOR);
         vehicle.prepare(address(governor), availableOnly);
-        (senior, junior, spare) = (_newFacility(), _newFacility(), _newFacility());
+        (senior, junior, spare) = (_newFacility(), _newFacility(), _newFacility(spareSymbol));
         address[] memory facilities = new address[](3);
         (facilities[0], facilities[1], facilities[2]) = (address(senior), address(junior), address(spare));
         _constitute(facilities, _charter(), _terms());
@@ -167,6 +172,7 @@ abstract contract OwnersFixture is FinanceFixture {
         vm.prank(TRUSTEE);
         enforcement.confirmOrder(order);
         _warp(time + 14 days);
+        vm.prank(HEIR);
         enforcement.executeOrder(order);
         vm.prank(TRUSTEE);
         enforcement.unfreeze(id, HEIR, 0);
@@ -174,11 +180,15 @@ abstract contract OwnersFixture is FinanceFixture {
 
     /// @dev Replace `lost` by HEIR in a new cluster only.
     function _recoverElsewhere(address lost) internal {
-        ClusterId other = registry.registerCluster(address(this), uint64(12_800 * SHARE), _spec());
+        _recover(_otherCluster(), lost);
+    }
+
+    /// @dev A new cluster with the same offices.
+    function _otherCluster() internal returns (ClusterId other) {
+        other = registry.registerCluster(address(this), uint64(12_800 * SHARE), _spec());
         registry.registerShare(other, _new("ClusterShare", abi.encode("Other", "OTHER", other, extension)));
         authority.grantRole(Powers.over(Powers.TRUSTEE, other), TRUSTEE, 0);
         authority.grantRole(Powers.over(Powers.TRANSFER_AGENT, other), AGENT, 0);
-        _recover(other, lost);
     }
 
     function _expectLendable(Facility facility, uint256 amountUsd6, LendingLimit reason) internal view {

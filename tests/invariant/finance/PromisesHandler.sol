@@ -10,11 +10,12 @@ import {OfferingState} from "../../../contracts/finance/IOffering.sol";
 import {IVehicle, Office} from "../../../contracts/finance/IVehicle.sol";
 import {ClusterSpec, ClusterStatus} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
 import {vm} from "../Vm.sol";
-import {Call, PromisesWorld} from "./PromisesWorld.sol";
+import {Call} from "./PromisesWorld.sol";
+import {SafeguardsHandler} from "./SafeguardsHandler.sol";
 
 /// @notice Every party acts in any order, alone or with others, and time passes. A call that the contracts refuse is
 ///         skipped. `_keeps` notes a broken promise. `require` checks the equations of this folder's README.
-contract PromisesHandler is PromisesWorld {
+contract PromisesHandler is SafeguardsHandler {
     uint256 private constant CALLS = uint256(type(Call).max) + 1;
 
     constructor() {
@@ -29,15 +30,10 @@ contract PromisesHandler is PromisesWorld {
         _watchMoney();
     }
 
-    /// @dev forge often repeats a value, which would repeat the action.
-    function _mixed(uint256 seed) private view returns (uint256) {
-        return uint256(keccak256(abi.encode(seed, time)));
-    }
-
     /// @notice One action of a party that `seed` picks.
     function anybody(uint256 seed) public {
         seed = _mixed(seed);
-        function(uint256)[15] memory actions = [
+        function(uint256)[21] memory actions = [
             offices,
             offices,
             offices,
@@ -52,6 +48,12 @@ contract PromisesHandler is PromisesWorld {
             guardian,
             thief,
             keeper,
+            admin,
+            registrar,
+            officers,
+            challenger,
+            foreignOfficers,
+            thiefInTheMarket,
             wait
         ];
         actions[seed % actions.length](seed);
@@ -66,7 +68,7 @@ contract PromisesHandler is PromisesWorld {
         Call call = Call((seed >> 8) % CALLS);
         if (seed % 6 == 0) call = Call.Refinance;
         if (seed % 6 == 1) call = Call(uint256(Call.SellForNothing) + (seed >> 8) % 3);
-        if (seed % 6 == 2) call = Call.NewSupplier;
+        if (seed % 6 == 2) call = (seed >> 8) % 4 == 0 ? Call.SpareForHardware : Call.NewSupplier;
         (address target, bytes memory data) = _call(call);
         for (uint256 i = 0; i < 2 + LENDERS; ++i) {
             address account = i == 0 ? vehicle.sponsor() : i == 1 ? TRUSTEE : _lender(i);
@@ -173,7 +175,7 @@ contract PromisesHandler is PromisesWorld {
         } else if (call == Call.HigherCost) {
             _watchLendersYes(call);
         }
-        _keeps(4, call <= Call.FairLoan, "a loan is too large, too dear or due too fast");
+        _keeps(4, call <= Call.FairLoan, "a loan is too large, too dear, due too fast or was not offered");
         return true;
     }
 

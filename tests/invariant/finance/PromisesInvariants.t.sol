@@ -3,7 +3,7 @@ pragma solidity 0.8.37;
 
 import {PromisesHandler} from "./PromisesHandler.sol";
 
-/// @notice The ten promises of docs/promises.md hold after anything that the parties can do.
+/// @notice The ten promises and four safeguards of docs/promises.md hold after anything that the parties can do.
 /// @dev The handler hashes its arguments, so forge's dictionary of values and its shrinking would only cost time.
 /// forge-config: default.invariant.runs = 1
 /// forge-config: default.invariant.shrink-run-limit = 0
@@ -61,6 +61,22 @@ contract PromisesInvariants {
         _check(10);
     }
 
+    function invariant_11_no_key_takes_over() external view {
+        _check(11);
+    }
+
+    function invariant_12_holders_can_stop_their_officers() external view {
+        _check(12);
+    }
+
+    function invariant_13_challenge_stops_no_business() external view {
+        _check(13);
+    }
+
+    function invariant_14_other_clusters_disable_no_lender() external view {
+        _check(14);
+    }
+
     function _check(uint256 number) private view {
         string memory breach = handler.breach(number);
         require(bytes(breach).length == 0, breach);
@@ -73,7 +89,7 @@ contract PromisesInvariants {
             require(i < 2000, "the run reached no sale, default or refinancing");
             handler.anybody(seed >> 1 ^ i);
         }
-        for (uint256 number = 1; number <= 10; ++number) {
+        for (uint256 number = 1; number <= 14; ++number) {
             _check(number);
         }
     }

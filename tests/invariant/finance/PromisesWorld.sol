@@ -8,7 +8,7 @@ import {IFacility, LoanTerms} from "../../../contracts/finance/IFacility.sol";
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
 import {ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
 import {vm} from "../Vm.sol";
-import {OwnersFixture} from "./OwnersFixture.sol";
+import {SystemFixture} from "./SystemFixture.sol";
 
 /// @notice The calls that the parties can try to have the Vehicle make.
 enum Call {
@@ -29,12 +29,13 @@ enum Call {
     FastLoan,
     BalloonLoan,
     DearLoan,
-    LargeLoan
+    LargeLoan,
+    SpareForHardware
 }
 
 /// @notice One cluster after another, and what an observer notes about each without asking the contracts for their rules.
 /// @dev Years of hourly reports would take too long, so lending sees a fresh oracle and a fresh test.
-abstract contract PromisesWorld is OwnersFixture {
+abstract contract PromisesWorld is SystemFixture {
     uint256 internal constant HARDWARE_USD6 = 2_560_000e6;
     uint256 internal constant LENDERS = 6;
     /// @dev Twice the cap.
@@ -63,7 +64,7 @@ abstract contract PromisesWorld is OwnersFixture {
         uint256 costUsd6;
     }
 
-    /// @notice How each promise, from 1 to 10, was broken; empty while it holds.
+    /// @notice How each promise, from 1 to 10, and each safeguard was broken; empty while it holds.
     mapping(uint256 number => string) public breach;
     uint256 public sales;
     uint256 public defaults;
@@ -84,7 +85,7 @@ abstract contract PromisesWorld is OwnersFixture {
     function _begin(uint256 seed) internal {
         _lives.push();
         life = (seed >> 24) % 2 == 0 ? 5 * 365 days : 365 days;
-        _build(true);
+        _buildWhole();
         _notes().earnedUsd6[SUPPLIER] = 640_000e6;
         _delegate(ALICE);
         _delegate(BOB);
@@ -118,6 +119,7 @@ abstract contract PromisesWorld is OwnersFixture {
     }
 
     function _call(Call call) internal view returns (address target, bytes memory data) {
+        if (call == Call.SpareForHardware) return (address(spare), _loanOf(call));
         if (call >= Call.FairLoan) return (address(junior), _loanOf(call));
         if (call >= Call.SellForNothing) {
             return
@@ -170,9 +172,9 @@ abstract contract PromisesWorld is OwnersFixture {
         return abi.encodeCall(IFacility.open, (terms, table));
     }
 
-    function _try(address caller, address target, bytes memory data) internal returns (bool done) {
-        vm.prank(caller);
-        (done,) = target.call(data);
+    /// @dev forge often repeats a value, which would repeat the action.
+    function _mixed(uint256 seed) internal view returns (uint256) {
+        return uint256(keccak256(abi.encode(seed, time)));
     }
 
     function _facility(uint256 number) internal view returns (Facility) {

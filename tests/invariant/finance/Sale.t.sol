@@ -148,7 +148,7 @@ contract SaleTest is OwnersFixture {
     function test_enforce__running_retired_replaced_or_not_live__is_refused() external {
         bytes memory notForSale = abi.encodeWithSelector(IAuction.Auction_NotForSale.selector);
         _open(senior, PRINCIPAL, SUPPLIER, LENDER);
-        registry.replaceIssuer(cluster, address(vehicle), STRANGER);
+        _replaceVehicle(STRANGER);
         _refuseEnforce(senior, LENDER, notForSale);
         registry.replaceIssuer(cluster, STRANGER, address(vehicle));
         _windUp(0);
@@ -346,6 +346,7 @@ contract SaleTest is OwnersFixture {
         vm.expectEmit(address(auction));
         emit IAuction.BidWithdrawn(BUYER, HEIR, 100e6);
         _expectTransfer(address(auction), HEIR, 100e6);
+        vm.prank(BUYER);
         auction.withdraw(BUYER);
         require(usd.balanceOf(HEIR) == 100e6);
     }

@@ -262,6 +262,7 @@ contract SequencesTest is OwnersFixture {
         vm.prank(BOB);
         governor.castVote(id, 0);
 
+        vm.prank(enforcement.order(order).to);
         enforcement.executeOrder(order);
         vm.prank(BOB);
         share.delegate(FRIEND);
@@ -271,17 +272,13 @@ contract SequencesTest is OwnersFixture {
         _expectNoVotes(FRIEND, id);
     }
 
-    function test_attack__sponsor_is_the_governor_before_constituting__its_consent_does_not_count() external {
+    function test_attack__sponsor_is_the_governor_before_constituting__it_cannot_consent() external {
         _warp(START);
         _register();
         vm.prank(SPONSOR);
         vehicle.prepare(SPONSOR, true);
+        vm.expectPartialRevert(IVehicle.Vehicle_CallNotAllowed.selector);
         _consent(SPONSOR, address(vehicle), _sale(0));
-        require(vehicle.consentOf(address(vehicle), _sale(0), Office.Holders).agreed);
-        vm.prank(SPONSOR);
-        vehicle.prepare(address(governor), true);
-        _constitute(new address[](0), _charter(), _terms());
-        require(!vehicle.consentOf(address(vehicle), _sale(0), Office.Holders).agreed);
     }
 
     /// @dev With a bit beyond its type, the role is not the operator's for the Covenants. The Authority must reject it.

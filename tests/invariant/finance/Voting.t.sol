@@ -169,6 +169,7 @@ contract VotingTest is OwnersFixture {
         _attest(SPONSOR, uint128(uint160(ALICE)), 276, START + 3650 days);
         _attest(OPERATOR, uint128(uint160(ALICE)), 276, START + 3650 days);
         _attest(HEIR, uint128(uint160(ALICE)), 276, START + 3650 days);
+        vm.prank(HEIR);
         related.declare(cluster, HEIR, uint32(time / 1 hours), 0);
         uint256 id = _begin();
         _expectNoVotes(SPONSOR, id, Exclusion.Sponsor);
@@ -179,6 +180,7 @@ contract VotingTest is OwnersFixture {
 
     function test_castVote__related_party__is_refused_until_that_ends() external {
         uint256 id = _begin();
+        vm.prank(BOB);
         related.declare(cluster, BOB, uint32(time / 1 hours), 0);
         _expectNoVotes(BOB, id, Exclusion.Related);
         related.end(cluster, BOB, 0);

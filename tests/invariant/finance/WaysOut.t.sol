@@ -79,6 +79,7 @@ contract WaysOutTest is FinanceFixture {
         vm.prank(TRUSTEE);
         enforcement.confirmOrder(order);
         _warp(time + 14 days);
+        vm.prank(enforcement.order(order).to);
         enforcement.executeOrder(order);
     }
 

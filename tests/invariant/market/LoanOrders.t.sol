@@ -3,6 +3,7 @@ pragma solidity 0.8.37;
 
 import {IHoldingRules} from "../../../contracts/compliance/interfaces/IHoldingRules.sol";
 import {IShareLoans, LoanOffer} from "../../../contracts/market/interfaces/IShareLoans.sol";
+import {IEnforcement} from "../../../contracts/share/interfaces/IEnforcement.sol";
 import {ClusterId} from "../../../contracts/types/ClusterId.sol";
 import {vm} from "../Vm.sol";
 import {ShareLoanFixture} from "./ShareLoanFixture.sol";
@@ -143,23 +144,12 @@ contract LoanOrdersTest is ShareLoanFixture {
         _repay(ADA, LOAN);
         _expect(IHoldingRules.ERC7943CannotSend.selector, abi.encode(wallet));
         _release();
-        _recover(wallet, HEIR);
-        require(share.balanceOf(HEIR) == 600 * SHARE, "shares are stuck");
     }
 
-    function test_wallet__recovered_by_both_offices__the_lender_keeps_only_the_dollars_in_it() external {
+    function test_wallet__recovery_is_proposed__refused() external {
         _startAuction();
-        usd.mint(wallet, 500e6);
-        uint256 income = _earn();
-        _recover(wallet, HEIR);
-        require(share.claimableUsd6(HEIR) == income, "unclaimed income stayed");
-        _checkSale(0, 0);
-        require(_collect() == 500e6 && _debt() == 7000e6, "another debt");
-        _repay(ADA, LOAN);
-        _checkNoLoan();
-        LoanOffer memory offer = _post(_credit());
-        _expect(IHoldingRules.ERC7943CannotReceive.selector, abi.encode(wallet));
-        _borrow(offer, 400 * SHARE, 1);
+        _expect(IEnforcement.Enforcement_InvalidParties.selector, abi.encode(wallet, HEIR));
+        enforcement.proposeRecovery(cluster, wallet, HEIR, "case");
     }
 
     function test_wallet__half_taken_by_an_order__the_floor_rises() external {

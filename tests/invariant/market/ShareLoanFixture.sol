@@ -180,15 +180,16 @@ abstract contract ShareLoanFixture is MarketFixture {
         _execute(enforcement.proposeRecovery(cluster, lost, replacement, "case"), 14 days);
     }
 
-    /// @dev Takes 7 days.
+    /// @dev Takes 30 days.
     function _seize(uint256 shares) internal {
         _freeze(wallet, shares);
-        _execute(enforcement.proposeForcedTransfer(cluster, wallet, BEN, shares, "case"), 7 days);
+        _execute(enforcement.proposeForcedTransfer(cluster, wallet, BEN, shares, "case"), 30 days);
     }
 
     function _execute(uint256 orderId, uint256 delay) private {
         enforcement.confirmOrder(orderId);
         _warp(time + delay);
+        vm.prank(enforcement.order(orderId).to);
         enforcement.executeOrder(orderId);
     }
 

@@ -65,6 +65,10 @@ contract ClusterStub {
         _energyUpTo[epoch] = _energyWh;
     }
 
+    function isIssuerFixed(ClusterId) external pure returns (bool) {
+        return false;
+    }
+
     function statusOf(ClusterId) external view returns (ClusterStatus) {
         return _status;
     }

@@ -244,14 +244,16 @@ contract EnforcementHandler is ShareFixture {
         Order memory order = ENFORCEMENT.order(orderId);
         (Freeze memory before, Freeze memory other) = (_freezeOf(order.owner), _freezeOf(order.to));
         uint256 balance = SHARE.balanceOf(order.owner);
-        if (!_do(_caller(by, AGENT), abi.encodeCall(ENFORCEMENT.executeOrder, (orderId)))) return;
+        address caller = _caller(by, order.to);
+        if (!_do(caller, abi.encodeCall(ENFORCEMENT.executeOrder, (orderId)))) return;
 
-        uint256 delay = order.kind == OrderKind.Recovery ? 14 days : 7 days;
+        uint256 delay = order.kind == OrderKind.Recovery ? 14 days : 30 days;
         uint256 proposedAt = _proposedAt[orderId];
         require(_isConfirmed[orderId], "E5: without the trustee");
         require(time >= proposedAt + delay && time < proposedAt + delay + 90 days, "E5: not in its time");
         _isConfirmed[orderId] = false;
         if (order.kind == OrderKind.Recovery) {
+            require(caller == order.to, "E5: a wallet was recovered without its replacement");
             require(before.amount == ALL, "E5: a wallet was recovered that was not frozen whole");
             _checkRecovered(order, before, other, balance);
         } else {

@@ -353,7 +353,7 @@ def test_roll_out__test_dollar_beside_another_stablecoin__is_refused(
 def edited(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Contracts that no release has: one holds another role."""
     here = artifacts.current()
-    models = replace(here.contracts["ModelRegistry"], role=roles.DISPUTES_ROLE)
+    models = replace(here.contracts["ModelRegistry"], role=roles.ENCUMBRANCER_ROLE)
     changed = Release(UNRELEASED, {**here.contracts, "ModelRegistry": models})
     monkeypatch.setattr(contract_build, "is_released", lambda: False)
     monkeypatch.setattr(artifacts, "compiled", lambda: changed)

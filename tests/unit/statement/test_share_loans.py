@@ -169,7 +169,7 @@ def test_read__borrowers_wallet_lost__the_new_one_has_the_loan(place, relayer, t
     attest_replacement(scenario, place.ada, relayer)
     ground = OpenShare(scenario, 1, place.share, relayer)
     offices = Offices(ground, system.enforcement, transfer_agent, scenario.trustee)
-    offices.recover(place.ada, relayer, relayer)
+    offices.recover(place.ada, relayer)
 
     assert earned(read(place, relayer), Source.COLLATERAL) == place.share.earnedUsd6(wallet)
     assert interest_of(place, relayer) == interest > 0

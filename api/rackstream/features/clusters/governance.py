@@ -29,6 +29,9 @@ class CallKind(IntEnum):
     REFINANCE = 7
     DECLARE_RELATED = 8
     APPOINT_TRANSFER_AGENT = 9
+    REPLACE_TRANSFER_AGENT = 10
+    CANCEL_TRANSFERS = 11
+    DRAW_RESERVE = 12
 
 
 class ProposalState(IntEnum):

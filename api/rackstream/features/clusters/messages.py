@@ -57,6 +57,10 @@ REVERTS: Final[Reverts] = {
         "Cluster {clusterId} cannot go live before shares are issued.",
         "rackstream share issue --help",
     ),
+    "ClusterRegistry_IssuerIsFixed": "The issuer of cluster {clusterId} cannot be replaced.",
+    "ClusterRegistry_NotTheFirstIssuer": (
+        "Cluster {clusterId} had another issuer before, so it cannot be offered."
+    ),
     "ClusterRegistry_NotTheIssuer": "The issuer of cluster {clusterId} is {issuer}, not {account}.",
     "ClusterRegistry_ZeroAddress": "An issuer or share cannot be the zero address.",
     "RelatedParties_ZeroAddress": "A related party cannot be the zero address.",
@@ -77,3 +81,12 @@ REVERTS: Final[Reverts] = {
     ),
     "RelatedParties_NotRelated": "{account} has no ongoing relation to cluster {clusterId}.",
 }
+
+FIXED_ISSUER: Final = (
+    "Warning: the issuer has made itself irreplaceable. Unless it is a Vehicle, it can spend the"
+    " reserve without the trustee."
+)
+
+
+def both_offices(wallet: str) -> str:
+    return f"{wallet} is both trustee and transfer agent, so one key can freeze and move shares."

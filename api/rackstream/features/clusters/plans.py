@@ -18,7 +18,12 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import Conflict, Incoherent, NotFound
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.clusters.reader.registry import find_registered, find_vehicle
+from rackstream.features.clusters.messages import FIXED_ISSUER, both_offices
+from rackstream.features.clusters.reader.registry import (
+    find_registered,
+    find_vehicle,
+    is_issuer_fixed,
+)
 from rackstream.features.clusters.spec_changes import Change
 from rackstream.formatting import utc
 from rackstream.types import Address
@@ -94,11 +99,12 @@ async def _opening(
     text = f"Open the funding of cluster {cluster_id}."
     opening = platform.registry.step("openFunding", cluster_id, text=text)
     is_chosen = bool(await waterfall.pays_available_only(cluster_id))
+    warnings = [FIXED_ISSUER] if await is_issuer_fixed(platform, cluster_id) else []
     if is_chosen or not await chooses_available_only(platform, cluster):
-        return [opening], [describe_cost_rule(is_chosen)]
+        return [opening], [describe_cost_rule(is_chosen), *warnings]
     text = f"Pay the operator of cluster {cluster_id} for available GPUs only."
     choice = waterfall.step("payAvailableOnly", cluster_id, text=text)
-    return [choice, opening], [describe_cost_rule(True)]
+    return [choice, opening], [describe_cost_rule(True), *warnings]
 
 
 async def chooses_available_only(
@@ -156,7 +162,10 @@ async def appoint(
         option = "--operator" if power == roles.OPERATOR else "--transfer-agent"
         raise _needs_consent(cluster_id, f"request {cluster_id} {option} {who}")
     text = f"Make {who} {roles.name_of(role)}. Others who hold this office keep it."
-    return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text))
+    other = {roles.TRUSTEE: roles.TRANSFER_AGENT, roles.TRANSFER_AGENT: roles.TRUSTEE}.get(power)
+    has_both = other and await platform.authority.has_role(roles.over(other, cluster_id), who)
+    terms = [f"Warning: {both_offices(who)}"] if has_both else []
+    return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text), terms=terms)
 
 
 async def go_live(

@@ -22,6 +22,10 @@ REVERTS: Final[Reverts] = {
     "Waterfall_ReserveTooSmall": (
         "The amount is {amountUsd6}, but the reserve holds only {limit:usd}."
     ),
+    "Waterfall_OverYearlyLimit": (
+        "The amount is {amountUsd6}, but the trustee alone can draw only {limit:usd} more this"
+        " year. For more, ask the holders with `rackstream consent draw-reserve`."
+    ),
     "Waterfall_TooManyTranches": "Cluster {clusterId} already has the maximum of {limit} loans.",
     "Waterfall_TrancheOfAnotherCluster": (
         "The loan {tranche} belongs to cluster {trancheClusterId}, not to cluster {clusterId}."

@@ -49,6 +49,7 @@ class Kind(StrEnum):
     OUTBID = "You are outbid"
     FREEZE = "Shares frozen"
     FORCED_TRANSFER = "Forced transfer"
+    BOTH_OFFICES = "One key holds two offices"
     RECOVERY = "Wallet recovery"
     ADMISSION = "Admission ends"
     WITHDRAWAL = "Time to withdraw"

@@ -18,6 +18,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.auctions.reader import AuctionReader, Sale
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.features.clusters.reader.registry import is_issuer_fixed
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.leases.reader.cache import LeaseCache
@@ -25,6 +26,7 @@ from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.notices import messages, protections
 from rackstream.features.notices.income_checks import IncomeChecker
 from rackstream.features.notices.notice import Kind, Notice, by_urgency
+from rackstream.features.notices.officers import OfficerReader
 from rackstream.features.notices.protections import Protection, Standing
 from rackstream.features.offerings.contract import OfferingState, first_block
 from rackstream.features.offerings.reader.offerings import (
@@ -58,6 +60,7 @@ class NoticeReader:
         self.loans = LoanCache(platform)
         self.votes = VoteReader(platform)
         self.auctions = AuctionReader(platform)
+        self._officers = OfficerReader(platform)
         self._draws = FollowedEvents(
             platform.waterfall, ["ReserveDrawn"], platform.block_of("Waterfall")
         )
@@ -137,6 +140,7 @@ class NoticeReader:
         if epoch_start(from_epoch) > block.time:
             notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
         notices += operation
+        notices += await self._officers.notices(block, cluster_id, has_vote=offering is not None)
         if offering is not None:
             financing = self._of_financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()
@@ -208,7 +212,8 @@ class NoticeReader:
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):
             # It is 0 once the operation is executed, cancelled or expired.
-            if at := await platform.authority.read("getSchedule", operation, block=block.number):
+            at = await platform.authority.read("getSchedule", operation, block=block.number)
+            if at and not await is_issuer_fixed(platform, cluster_id, block.number):
                 found[cluster_id] = at
         return found
 

@@ -27,6 +27,7 @@ from rackstream.errors import ConfigurationError, Conflict, DeploymentError
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.messages import both_offices
 from rackstream.features.clusters.offering_terms import (
     ANY_PAYMENT_BPS,
     SPARE_SYMBOL,
@@ -42,7 +43,12 @@ from rackstream.features.offerings.contract import (
     first_block,
 )
 from rackstream.features.offerings.lost_wallets import pays_lost_wallets
-from rackstream.features.offerings.promises import OLDER_RELEASES, Figures, promises_of
+from rackstream.features.offerings.promises import (
+    OLDER_RELEASES,
+    Figures,
+    has_safeguards,
+    promises_of,
+)
 from rackstream.features.offerings.reader.offerings import OfferingReader, read_loan_limits
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
@@ -102,6 +108,8 @@ async def create(
         f"{cluster.name} ({cluster.symbol}):",
         *_describe(platform, cluster, release, is_available_only),
     ]
+    if (trustee or sender) == wanted.charter.transfer_agent and (trustee or not offered):
+        terms.append(f"Warning: {both_offices(wanted.charter.transfer_agent)}")
     if offered is None:
         wanted.sale.check(await platform.now())
         if release.name not in OLDER_RELEASES:
@@ -284,8 +292,10 @@ def _describe(
 ) -> list[str]:
     offering = _as_released(_offering_in(cluster), release)
     caps = offering.charter.max_tariff, offering.charter.max_contracted_rate
-    deadline, is_old = offering.sale.deliver_by, pays_lost_wallets(platform)
-    figures = Figures(offering.hardware_usd6, *caps, offering.loans, deadline, is_old)
+    shared = pays_lost_wallets(platform), has_safeguards(platform)
+    figures = Figures(
+        offering.hardware_usd6, *caps, offering.loans, offering.sale.deliver_by, *shared
+    )
     promises = promises_of(release.name, figures)
     rule = clusters.describe_cost_rule(is_available_only)
     told = [f"  {term}" for term in (*promises.holders, *promises.supplier)]

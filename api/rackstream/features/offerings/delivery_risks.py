@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.clusters.reader.registry import OLD_MARGIN_SECONDS, dispute_risk
@@ -12,6 +14,11 @@ from rackstream.features.offerings.reader.offerings import (
 )
 from rackstream.formatting import price, utc
 from rackstream.types import BPS, ClusterId, Epoch
+
+STANDING_OFFER: Final = (
+    "Your offer stays open if the cluster defaults or is auctioned, when its shares can be worth"
+    " nothing. Cancel it then."
+)
 
 
 def refund_warnings(offering: OfferingReading | None) -> list[str]:

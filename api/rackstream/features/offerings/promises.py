@@ -1,4 +1,4 @@
-"""The ten promises of a cluster's contracts, and the risks of older releases, which lack them.
+"""The ten promises of a cluster's contracts, their safeguards, and the risks of older releases.
 
 Commands, pages, wallet confirmations and the REST API all show these sentences. A test compares
 docs/promises.md with them, and `PromisesInvariants` checks each in the contracts.
@@ -10,12 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import first_floor_up
 from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.offerings.terms import Term
 from rackstream.formatting import dollars, price, utc
 
 OLDER_RELEASES: Final = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+WITHOUT_SAFEGUARDS: Final = (*OLDER_RELEASES, "0.5.0")
 
 
 class Promises(NamedTuple):
@@ -124,31 +126,75 @@ PROMISES: Final = (
     ),
 )
 
+SAFEGUARDS: Final = (
+    Promise(
+        "holders lenders supplier",
+        "No key takes over",
+        "Nobody can replace the cluster’s contracts. The platform appoints no transfer agent, and"
+        " excludes no voter.",
+        "The platform’s admin can replace the cluster’s contracts at once, and its registrar in 14"
+        " days. That takes all income, and ends enforcement and payments to the supplier.",
+    ),
+    Promise(
+        "holders",
+        "Holders can stop their officers",
+        "A forced transfer of shares waits 30 days, and the holders’ yes cancels it. Holders can"
+        " replace the transfer agent. The trustee alone draws at most a quarter of the reserve’s"
+        " target a year.",
+        "Trustee and transfer agent can take your shares in 7 days, and no vote stops them. The"
+        " trustee alone can empty the reserve whenever it has refilled.",
+    ),
+    Promise(
+        "holders lenders supplier",
+        "A challenge stops no business",
+        "Renting and lending go on while figures are challenged. Missing reports and refuted"
+        " figures stop them.",
+        "For $1,000 a week, anybody can stop renting and lending, if the arbiter is slow. That can"
+        " cause a default, or leave the supplier unpaid.",
+    ),
+    Promise(
+        "lenders",
+        "Other clusters cannot disable you",
+        "A recovery needs a transaction of your new wallet, so another cluster’s offices cannot"
+        " block you.",
+        "Another cluster’s offices can block your wallet. You then cannot claim or enforce until"
+        " this cluster’s offices recover it.",
+    ),
+)
+"""They keep anybody from getting around the promises. `without` is the risk before 0.6.0."""
+
+_FALSE_RECOVERY: Final = (
+    "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"
+    " KYC provider take all that it holds in 14 days."
+)
 NOT_PROMISED: Final = {
-    "holders": "Any income, or a buyer at the floor. A new default within 30 days of a failed"
-    " auction brings the lower floor back. The trustee alone can spend the reserve, or"
-    " have all income repay a loan early. A supplier can keep what was paid on order. Trustee and"
-    " transfer agent together can move shares in 7 days. GPUs pass at 95 % uptime."
-    " The registrar can admit false contracts, exclude voters and"
-    " replace the cluster’s contracts. Undeclared friends vote. An operator that withholds"
-    " income can cause a default, and its costs are paid before you, also from a sale. A lost"
-    " wallet keeps its offices, gets income until it is frozen, and votes until"
-    " it is recovered here. Repaid principal bears interest until anybody books it.",
-    "lenders": "Repayment, or a quick sale: each failed auction takes 30 days. The operator can"
-    " withhold income, and is paid first. The registrar can replace the cluster’s contracts, which"
-    " ends enforcement.",
-    "supplier": "The part of the price that loans were to finance. That the GPUs pass: trustee and"
-    " operator register and run them. Until the cluster is live, a vote can replace you. Trustee"
-    " and transfer agent can freeze your wallet, and recover it to another that is admitted as"
-    " yours. The registrar can replace the cluster’s contracts, which stops payment.",
+    "holders": "An operator can withhold income, and the forced sale that follows can leave you $0."
+    " The platform can admit false contracts, and reporters can report false figures."
+    f" {_FALSE_RECOVERY} If other holders do not vote, a fifth of the shares decides. A supplier"
+    " can keep what was paid on order.",
+    "lenders": "An operator can withhold income, and a sale need not repay you. The platform can"
+    " admit false contracts, and reporters can pass GPUs that do not work."
+    f" {_FALSE_RECOVERY} The admin can block your wallet until this cluster’s offices recover it."
+    " Each failed auction takes 30 days.",
+    "supplier": "Nobody has to lend the part of the price that loans were to finance. Trustee,"
+    " operator and reporters can make good GPUs fail their test. Until the cluster is live, a vote"
+    f" can replace you. {_FALSE_RECOVERY}",
 }
+"""At most five sentences for each party, the largest loss first. SECURITY.md has the rest."""
+
+_SPARE_RISK: Final = (
+    "Sponsor and trustee can use the spare facility for hardware, without a vote. That adds to the"
+    " debt and its payments."
+)
+_MARKET_RISK: Final = "Leases and loans against shares still pay a wallet that was recovered."
 _UNKNOWN: Final = (Term("Unknown rules", "This version does not know the cluster’s Vehicle."),)
+_AS_OFFERED: Final = 4
 _LOST_WALLET: Final = 10
 
 
 @dataclass(frozen=True)
 class Figures:
-    """One cluster's own numbers. `pays_lost_wallets` if the platform's shared contracts are old."""
+    """One cluster's own numbers. The two flags describe the platform's shared contracts."""
 
     hardware_usd6: int
     max_tariff: int
@@ -156,6 +202,7 @@ class Figures:
     loans: Sequence[LoanLimits]
     deliver_by: int
     pays_lost_wallets: bool = False
+    has_safeguards: bool = True
 
     def of(self, number: int) -> str:
         """A sentence with the numbers that concern a promise; empty if none do."""
@@ -181,13 +228,35 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
     """`release` is that of the Vehicle; None if its code belongs to none."""
     if release is None:
         return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
-    told: dict[str, list[Term]] = {party: [] for party in Promises._fields}
+    terms = []
     for number, promise in enumerate(PROMISES, start=1):
         term = Term(f"{number}. {promise.title}", f"{promise.text} {figures.of(number)}".rstrip())
-        if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
-            is_oldest = release in OLDER_RELEASES[:-1]
-            risk = promise.older if is_oldest and promise.older else promise.without
+        if risk := _risk_of(number, release, figures):
             term = Term(f"Lacks promise {number}, “{promise.title}”", risk)
-        for party in promise.parties.split():
-            told[party].append(term)
-    return Promises(*((*told[party], Term("Not promised", NOT_PROMISED[party])) for party in told))
+        terms.append((promise.parties, term))
+    for safeguard in SAFEGUARDS:
+        term = Term(safeguard.title, safeguard.text)
+        if release in WITHOUT_SAFEGUARDS or not figures.has_safeguards:
+            term = Term(f"Lacks promised safeguard “{safeguard.title}”", safeguard.without)
+        terms.append((safeguard.parties, term))
+    terms += [(party, Term("Not promised", text)) for party, text in NOT_PROMISED.items()]
+    return Promises(
+        *(tuple(term for parties, term in terms if party in parties) for party in Promises._fields)
+    )
+
+
+def _risk_of(number: int, release: str, figures: Figures) -> str:
+    """What can happen instead of a promise; empty if the cluster keeps it."""
+    promise = PROMISES[number - 1]
+    if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
+        is_oldest = release in OLDER_RELEASES[:-1]
+        return promise.older if is_oldest and promise.older else promise.without
+    if number == _AS_OFFERED and release in WITHOUT_SAFEGUARDS:
+        return _SPARE_RISK if any(loan.is_spare for loan in figures.loans) else ""
+    return _MARKET_RISK if number == _LOST_WALLET and not figures.has_safeguards else ""
+
+
+def has_safeguards(platform: Platform) -> bool:
+    """Whether the shared contracts are of release 0.6.0 or later. The oldest records name none."""
+    record = platform.deployment.find("ClusterRegistry")
+    return record is not None and record.release not in (None, *WITHOUT_SAFEGUARDS)

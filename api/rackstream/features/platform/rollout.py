@@ -238,11 +238,13 @@ async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:
 async def _function_calls(platform: Platform, name: str, needed: Mapping[str, int]) -> list[bytes]:
     """The calls that give functions of a contract the roles that they lack."""
     authority, address = platform.authority, platform.deployment.address_of(name)
-    missing = defaultdict(list)
+    # A function gets its role only once, so a new deployment also sets the default, the admin's.
+    missing, is_new = defaultdict(list), not await has_roles(platform)
     for entry in platform.releases.code_of(name).abi:
         if entry["type"] == "function" and entry["name"] in needed:
             selector, role = selector_of(entry), needed[entry["name"]]
-            if await authority.read("getTargetFunctionRole", address, selector) != role:
+            present = await authority.read("getTargetFunctionRole", address, selector)
+            if present != role or (is_new and role == roles.ADMIN_ROLE):
                 missing[role].append(selector)
     return [
         authority.encode("setTargetFunctionRole", address, selectors, role)

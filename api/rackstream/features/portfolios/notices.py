@@ -12,6 +12,7 @@ from rackstream.chain.views import Attestation
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.notices.messages import of_bidder
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight, by_urgency
+from rackstream.features.notices.officers import of_own_recovery
 from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
@@ -60,7 +61,13 @@ class WalletNotices:
             self._orders.of(block, owner),
             self._platform.identity.attestation_of(owner, block=block.number),
         )
-        own = *map(_of_order, orders), *_of_admission(attestation, block.time), *freezes
+        recoveries = map(of_own_recovery, await self._orders.recoveries_to(block, owner))
+        own = (
+            *map(_of_order, orders),
+            *recoveries,
+            *_of_admission(attestation, block.time),
+            *freezes,
+        )
         return by_urgency([*of_clusters, *own, *_of_commitments(account), *_of_money(account)])
 
     async def _of_clusters(self, reading: BlockReader, account: AccountReading) -> list[Notice]:

@@ -24,6 +24,8 @@ BORROWING_RISKS: Final = (
     "Shares in a loan wallet cannot vote.",
     "Only full repayment stops an auction. Without buyers its price keeps falling, until all the"
     " shares go for the debt that is left, however small.",
+    "That auction also runs while the cluster is being sold, and can end far below what the sale"
+    " pays for the shares.",
 )
 
 _SOURCES: Final = {

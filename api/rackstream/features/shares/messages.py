@@ -267,7 +267,13 @@ REVERTS: Final[Reverts] = {
         "An order cannot move {amount:shares} shares. The number must be above zero and at most"
         " {limit:shares}."
     ),
-    "Enforcement_InvalidParties": "An order cannot move shares from {owner} to {to}.",
+    "Enforcement_InvalidParties": (
+        "An order cannot move shares from {owner} to {to}. They must be two wallets, and a loan"
+        " wallet cannot be recovered."
+    ),
+    "Enforcement_NotTheReplacement": (
+        "Only the new wallet, {replacement}, can execute this recovery. Sign with that account."
+    ),
     "Enforcement_AnotherInvestor": (
         "Both wallets must be admitted for the same investor. The lost one has the investor id"
         " {lostInvestor}, and the replacement {replacementInvestor}."

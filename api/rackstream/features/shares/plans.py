@@ -11,17 +11,20 @@ from typing import Any, Final, Literal
 
 from rackstream.chain import roles
 from rackstream.chain.contract_accounts import with_delegation
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import Conflict, ContractReverted, NotFound, OutOfRange
+from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.shares import messages, reader
 from rackstream.features.shares.contract import (
     NEVER,
     HoldingLimits,
     InvestorClass,
+    Order,
+    OrderKind,
     attestation_message,
     attestation_struct,
 )
@@ -350,10 +353,36 @@ async def act_on_order(
     """Confirm, cancel or execute an order."""
     order = await reader.read_order(platform, order_id)
     text = f"{action.capitalize()} order {order_id}."
-    return Plan.of(
-        platform.contract("Enforcement").step(f"{action}Order", order_id, text=text),
-        terms=messages.order_terms(order),
+    steps = [platform.contract("Enforcement").step(f"{action}Order", order_id, text=text)]
+    if action == "confirm" and order.kind is OrderKind.FORCED_TRANSFER:
+        steps += await _keep_frozen(platform, order)
+    if action == "execute" and order.kind is OrderKind.RECOVERY:
+        steps += await _move_vault_shares(platform, order.cluster_id, order.owner)
+    return Plan(steps, messages.order_terms(order))
+
+
+async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
+    """Confirm the freeze of an order's shares, if it would expire before the order is due."""
+    enforcement, arguments = platform.contract("Enforcement"), (order.cluster_id, order.owner)
+    held = await enforcement.read("freezeOf", *arguments)
+    is_expiring = held.confirmedAmount < order.amount <= held.amount
+    if not is_expiring or held.expiresAt > order.executable_at:
+        return []
+    text = (
+        f"Keep these {shares(order.amount)} shares frozen until they move, or you lift the freeze."
     )
+    return [enforcement.step("confirmFreeze", *arguments, order.amount, text=text)]
+
+
+async def _move_vault_shares(platform: Platform, cluster_id: int, lost: Address) -> list[Step]:
+    """After a recovery, these steps let the new wallet speak for the lost one's loans."""
+    vehicle = await find_vehicle(platform, cluster_id)
+    addresses = await vehicle.read("facilities") if vehicle else ()
+    return [
+        facility.step("recover", lost, text=f"Move the claim on loan {rank} to the new wallet.")
+        for rank, address in enumerate(addresses, start=1)
+        if await (facility := platform.contract("Facility", address)).read("balanceOf", lost)
+    ]
 
 
 async def _enforce(

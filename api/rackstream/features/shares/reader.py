@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import ZERO_ADDRESS, At, ClusterShare, DecodedEvent
@@ -171,7 +173,7 @@ async def read_orders(platform: Platform) -> list[Order]:
 
 
 class OpenOrderReader:
-    """Finds the legal orders against a wallet. While there are none at all, it takes one call."""
+    """Finds the legal orders that can still be executed. Without any, it takes one call."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -181,11 +183,23 @@ class OpenOrderReader:
             self._events = FollowedEvents(contract, ["OrderProposed"], record.block)
 
     async def of(self, block: Block, owner: Address) -> list[Order]:
-        """The orders that can still be executed, oldest first."""
+        """The orders against a wallet, oldest first."""
+        return await self._open(block, lambda order: order.owner == owner)
+
+    async def recoveries_to(self, block: Block, replacement: Address) -> list[Order]:
+        wanted = replacement, OrderKind.RECOVERY
+        return await self._open(block, lambda order: (order.to, order.kind) == wanted)
+
+    async def transfers(self, block: Block, cluster_id: int) -> list[Order]:
+        """A cluster's forced transfers, oldest first."""
+        wanted = cluster_id, OrderKind.FORCED_TRANSFER
+        return await self._open(block, lambda order: (order.clusterId, order.kind) == wanted)
+
+    async def _open(self, block: Block, is_wanted: Callable[[Any], bool]) -> list[Order]:
         orders = [
             await read_order(self._platform, fields["orderId"], block.number)
             for fields in (event.fields for event in await self._proposed(block))
-            if fields["order"].owner == owner and block.time < fields["order"].expiresAt
+            if is_wanted(fields["order"]) and block.time < fields["order"].expiresAt
         ]
         return [order for order in orders if order.status < OrderStatus.EXECUTED]
 

@@ -21,7 +21,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.errors import Conflict, ContractReverted, NotFound, UndecodableAnswer
-from rackstream.features.offerings.delivery_risks import read_share_warnings
+from rackstream.features.offerings.delivery_risks import STANDING_OFFER, read_share_warnings
 from rackstream.features.trades import messages as words
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
 from rackstream.features.trades.messages import TradeRefused, share_count
@@ -109,6 +109,7 @@ class TradePlanner:
         approval = await self._approval(maker, offer, offer.shares, share, now)
         warnings = words.warn_maker(offer, await self._quotes(offer.cluster_id, now))
         warnings += await read_share_warnings(self._platform, offer.cluster_id, not offer.is_sale)
+        warnings += [] if offer.is_sale else [STANDING_OFFER]
         return Plan.of(
             approval,
             action,

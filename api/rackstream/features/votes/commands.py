@@ -101,8 +101,9 @@ async def propose(
 ) -> None:
     """Put changes to the vote. All options together are one proposal.
 
-    Holders alone can replace sponsor and operator. To replace the operator, give both --operator
-    and --dismiss-operator. Other changes also need the offices.
+    Holders alone can replace sponsor, operator and transfer agent, and cancel forced transfers. To
+    replace the operator, give both --operator and --dismiss-operator. Other changes also need the
+    offices.
     """
     from functools import partial
 

@@ -146,6 +146,11 @@ class DecisionReader:
             return f"{await self._escrow()} in escrow is paid to another supplier."
         if kind in (CallKind.DISMISS_OPERATOR, CallKind.APPOINT_OPERATOR):
             return await self._of_operator()
+        if draw := call.arguments("Waterfall", "drawReserve"):
+            each = await self._per_share(draw[1])
+            return f"Income refills the reserve before holders get it: {each}."
+        if kind is CallKind.CANCEL_TRANSFERS:
+            return f"{_NO_CHANGE} The shares stay with their owners, but can stay frozen."
         if call.arguments("RelatedParties", "declare"):
             return f"{_NO_CHANGE} The investor loses its vote."
         return _NO_CHANGE
@@ -229,7 +234,9 @@ def _rule_of(kind: CallKind | None, agrees: bool) -> str:
     """Who else decides a call of a Vehicle that keeps the promises."""
     if not agrees:
         return "This withdraws an earlier yes, and has no other effect."
-    if kind in _ALONE:
+    if kind is CallKind.CANCEL_TRANSFERS:
+        return "This takes effect directly after the vote. Nobody else can block it."
+    if kind in _ALONE or kind is CallKind.REPLACE_TRANSFER_AGENT:
         return _ALONE[CallKind.REPLACE_SPONSOR]
     if kind in WITHOUT_HOLDERS:
         return "Sponsor and trustee decide this, whatever the holders say."

@@ -20,6 +20,7 @@ from rackstream.features.loans.plans import calls
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.vehicles import find_call
 from rackstream.features.platform.reader import members_of
+from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.features.votes import messages, plans
 from rackstream.features.votes.reader import VoteReader, read_voter
 from rackstream.features.votes.schemas import (
@@ -106,6 +107,14 @@ async def _wanted(
             return [plans.Answer(calls.VehicleCall(call.target, call.data), verb == "agree")]
         case ("sponsor", _, _):
             return [plans.Answer(await calls.new_sponsor(platform, cluster_id, successor()))]
+        case ("transfer-agent", _, _):
+            return [plans.Answer(await calls.new_transfer_agent(platform, cluster_id, successor()))]
+        case ("cancel-transfers", _, _):
+            block = await platform.client.block()
+            if not (orders := await OpenOrderReader(platform).transfers(block, cluster_id)):
+                raise TransactionRefused("No forced transfer is open in this cluster.")
+            last = orders[-1].order_id
+            return [plans.Answer(await calls.transfer_cancellation(platform, cluster_id, last))]
         case ("trustee", _, _):
             return [plans.TrusteeRequest(successor(), bytes(32))]
         case ("dismiss" | "replace" as verb, _, _):

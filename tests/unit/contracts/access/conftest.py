@@ -11,7 +11,7 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from tests.support.scenario import Scenario
-from tests.support.system import System, lift_replacement_notice
+from tests.support.system import System, force_role, lift_replacement_notice
 
 
 @dataclass(frozen=True)
@@ -85,9 +85,9 @@ def system_holders(
     system: System,
 ) -> Iterator[dict[int, str]]:
     """Who holds each power over the system, as it is deployed. Only the notice is lifted."""
-    lift_replacement_notice(system, admin)
+    lift_replacement_notice(system, admin, registrar)
     role = roles.REPORTER_REGISTRY_ROLE
-    system.authority.revokeRole(role, oracle_admin, sender=admin)
+    force_role(system, role, oracle_admin, is_held=False)
     yield {
         roles.ADMIN_ROLE: admin.address,
         roles.REGISTRAR_ROLE: registrar.address,
@@ -101,7 +101,7 @@ def system_holders(
         role: system.reporter_registry.address,
         roles.DISPUTES_ROLE: system.disputes.address,
     }
-    system.authority.grantRole(role, oracle_admin, 0, sender=admin)
+    force_role(system, role, oracle_admin)
 
 
 @pytest.fixture(scope="module")

@@ -74,7 +74,7 @@ def test_tables__every_state_changing_function__in_exactly_one(guarded, name):
         *powers.OVER_CLUSTER.get(name, {}),
         *powers.OPEN[name],
     ]
-    # AccessManaged's own: the Authority alone may call it (see below).
+    # AccessManaged's own: it always reverts (see below).
     own = [] if name in UNGUARDED else ["setAuthority"]
     assert sorted([*tables, *own]) == sorted(state_changing(guarded[name]))
 
@@ -97,7 +97,7 @@ def test_authority__of_every_contract__is_the_one_and_nobody_changes_it(
     assert contract.authority() == authority.address
     [abi] = state_changing(contract)["setAuthority"]
     for caller in everybody:
-        data = revert_data(contract, abi, caller, newAuthority=caller)
+        data = revert_data(contract, abi, caller)
         assert error_arguments(data, UNAUTHORIZED) == (caller.lower(),)
 
 

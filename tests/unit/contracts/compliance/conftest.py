@@ -12,6 +12,7 @@ from rackstream.chain import roles
 from tests.support import built
 from tests.support.compliance import NEWCOMER, OTHER_SECOND_WALLET, SECOND_WALLET, LimitedShare
 from tests.support.scenario import Scenario, investor_id
+from tests.support.system import System, force_role
 
 
 @pytest.fixture(scope="module")
@@ -36,10 +37,10 @@ def two_investors(
 
 @pytest.fixture
 def block(
-    authority: ContractInstance, identity: ContractInstance, admin: AccountAPI, keeper: AccountAPI
+    system: System, identity: ContractInstance, keeper: AccountAPI
 ) -> Callable[[AccountAPI | str], None]:
     """Block a wallet, by an account that holds the role of the Enforcement contract."""
-    authority.grantRole(roles.ENFORCEMENT_ROLE, keeper, 0, sender=admin)
+    force_role(system, roles.ENFORCEMENT_ROLE, keeper)
 
     def block_wallet(wallet: AccountAPI | str) -> None:
         identity.blockWallet(wallet, sender=keeper)

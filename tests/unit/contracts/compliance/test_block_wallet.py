@@ -12,14 +12,15 @@ from ape.utils import ZERO_ADDRESS
 from rackstream.chain import roles
 from tests.support.compliance import wallet_number
 from tests.support.scenario import investor_id
+from tests.support.system import force_role
 
 Block = Callable[[AccountAPI | str], None]
 
 
 def test_block_wallet__attested__neither_sends_nor_receives_and_stays_on_the_list(
-    identity, authority, scenario, admin, keeper, holder, other_holder
+    identity, scenario, keeper, holder, other_holder
 ):
-    authority.grantRole(roles.ENFORCEMENT_ROLE, keeper, 0, sender=admin)
+    force_role(scenario.system, roles.ENFORCEMENT_ROLE, keeper)
     scenario.attest(holder, other_holder, investorId=investor_id(1))
 
     receipt = identity.blockWallet(holder, sender=keeper)

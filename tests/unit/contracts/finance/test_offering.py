@@ -11,6 +11,7 @@ from tests.support.oracle import ReporterGroup, reporter_keys
 from tests.support.raising import HARD_CAP, PRICE, Raise, offer_shares
 from tests.support.revenue import REF
 from tests.support.scenario import SHARE, USD, Scenario, travel_to
+from tests.support.system import unfix_issuer
 
 
 @pytest.fixture(scope="module")
@@ -54,10 +55,11 @@ def test_offering__subscribed_installed_and_accepted__the_cluster_earns_for_its_
     assert raised.share.streamState().fundedUsd6 > 0
 
 
-def test_replace_issuer__with_notice__vehicle_is_replaced_after_two_weeks(
+def test_replace_issuer__old_registry__vehicle_is_replaced_after_two_weeks(
     raised, registrar, attacker
 ):
     system = raised.scenario.system
+    unfix_issuer(system, raised.cluster_id)
     arguments = raised.cluster_id, raised.vehicle, attacker
     call = system.registry.replaceIssuer.encode_input(*arguments)
     with pytest.raises(ContractLogicError, match=_selector("AccessManagerNotScheduled(bytes32)")):

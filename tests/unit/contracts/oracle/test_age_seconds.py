@@ -50,7 +50,7 @@ def test_age_seconds__figures_wait__they_make_it_no_younger(
     assert oracle.isStale(cluster_id)
     oracle.finalize(cluster_id, 1, sender=keeper)
     assert oracle.ageSeconds(cluster_id) < 5 * EPOCH_SECONDS
-    assert not oracle.isStale(cluster_id)
+    assert oracle.isStale(cluster_id), "the next reports are missing"
 
 
 def test_age_seconds__retired__ages_until_complete_then_zero(

@@ -22,6 +22,7 @@ from tests.support.disputes import (
 from tests.support.hostile import Vice
 from tests.support.oracle import GRACE_SECONDS, Figures, Reading, Report, end_of
 from tests.support.scenario import travel_to
+from tests.support.system import force_role
 
 
 @pytest.fixture
@@ -53,7 +54,7 @@ def test_challenge__posted_figures__held_with_the_bond(court, report):
     assert (found.state, found.bonded, found.blamed) == (OPEN, True, False)
     assert (found.root, found.figures) == (report.root, figures.word)
     assert court.oracle.isDisputed(figures.cluster_id)
-    assert court.oracle.isStale(figures.cluster_id)
+    assert not court.oracle.isStale(figures.cluster_id)
     assert court.oracle.postedFigures(figures.cluster_id, report.epoch)[2]
     court.holds_exactly([court.challenger], 1)
 
@@ -195,7 +196,7 @@ def test_challenge__bond_arrives_in_part__nothing_is_held(
         built.Disputes, admin, system.authority, system.registry, system.oracle,
         system.reporter_registry, usd,
     )  # fmt: skip
-    system.authority.grantRole(roles.DISPUTES_ROLE, disputes, 0, sender=admin)
+    force_role(system, roles.DISPUTES_ROLE, disputes)
     usd.rebase(court.challenger, CHALLENGE_BOND, sender=deployer)
     usd.approve(disputes, CHALLENGE_BOND, sender=court.challenger)
     usd.setVice(vice, sender=deployer)

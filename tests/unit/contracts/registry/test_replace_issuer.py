@@ -12,8 +12,8 @@ from tests.support.system import lift_replacement_notice
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _without_notice(system, admin):
-    lift_replacement_notice(system, admin)
+def _without_notice(system, admin, registrar):
+    lift_replacement_notice(system, admin, registrar)
 
 
 @pytest.fixture(scope="module")

@@ -174,7 +174,7 @@ def test_execute_order__transfer_while_books_are_closed__moves(offices, holder, 
 
 
 def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_everywhere(
-    offices, scenario, holder, other_holder, replacement, attacker
+    offices, scenario, holder, other_holder, replacement
 ):
     identity = scenario.system.identity
     _, other_share = scenario.live_cluster([holder, replacement], [SHARE, SHARE])
@@ -182,7 +182,7 @@ def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_eve
     expires_at = offices.freeze(holder).timestamp + FREEZE_SECONDS
     order_id = offices.propose_recovery(holder, replacement)
     offices.ripen(order_id)
-    receipt = offices.enforcement.executeOrder(order_id, sender=attacker)
+    receipt = offices.enforcement.executeOrder(order_id, sender=replacement)
 
     assert offices.share.balanceOf(replacement) == HOLDER_SHARES
     assert offices.share.successorOf(holder) == replacement.address
@@ -219,10 +219,10 @@ def test_execute_order__recovery__everything_moves_and_the_wallet_is_blocked_eve
 
 
 def test_execute_order__recovery_not_lifted_by_anybody__the_freeze_lapses_in_its_time(
-    offices, holder, other_holder, replacement, attacker
+    offices, holder, other_holder, replacement
 ):
     expires_at = offices.freeze(holder).timestamp + FREEZE_SECONDS
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     chain.pending_timestamp = expires_at
     offices.lapse(replacement, by=replacement)
     offices.share.transfer(other_holder, HOLDER_SHARES, sender=replacement)
@@ -242,7 +242,7 @@ def test_execute_order__recovery_of_a_wallet_that_is_not_frozen_whole__refused(
         amount=ALL,
         frozen=frozen,
     ):
-        execute(offices, order_id, by=offices.agent)
+        execute(offices, order_id, by=replacement)
 
 
 def test_execute_order__recovery_to_a_wallet_that_may_not_receive_any_more__refused(
@@ -253,17 +253,17 @@ def test_execute_order__recovery_to_a_wallet_that_may_not_receive_any_more__refu
     scenario.system.identity.revokeWallet(replacement, sender=compliance)
     offices.ripen(order_id)
     with refused_inside(offices.share.ERC7943CannotReceive, account=replacement.address):
-        execute(offices, order_id, by=offices.agent)
+        execute(offices, order_id, by=replacement)
     assert offices.share.canSend(holder)
 
 
 def test_execute_order__recovery_of_income_without_balance__moves_it(
-    offices, holder, other_holder, replacement, attacker
+    offices, holder, other_holder, replacement
 ):
     start = offices.ground.fund(4_000 * USD).timestamp
     chain.pending_timestamp = start + DAY // 2
     offices.share.transfer(other_holder, HOLDER_SHARES, sender=holder)
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     expected = streamed(4_000 * USD, start, start + DAY // 2) * 3 / 4
     assert is_close(offices.ground.earned(replacement), expected)
     assert offices.ground.earned(holder) == 0
@@ -278,7 +278,6 @@ def test_execute_order__recovery_to_a_wallet_that_is_frozen_itself__the_terms_of
     scenario,
     holder,
     replacement,
-    attacker,
     lost_confirmed,
     own_frozen,
     own_confirmed,
@@ -294,27 +293,27 @@ def test_execute_order__recovery_to_a_wallet_that_is_frozen_itself__the_terms_of
         if own_confirmed:
             offices.confirm_freeze(replacement, own_confirmed)
         latest = frozen_at if own_confirmed < own_frozen else first
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     expires_at = 0 if confirmed == ALL else latest + FREEZE_SECONDS
     assert offices.terms(replacement) == (ALL, confirmed, expires_at, 0, False)
     offices.unfreeze(replacement, confirmed and confirmed - 1, by=offices.trustee)
 
 
 def test_execute_order__recovery_after_a_cooldown_began__it_goes_along(
-    offices, holder, replacement, attacker
+    offices, holder, replacement
 ):
     offices.freeze(replacement, 5)
     lifted_at = offices.unfreeze(replacement, 0, by=offices.agent).timestamp
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     assert offices.terms(replacement)[3] == lifted_at + FREEZE_COOLDOWN
 
 
 def test_execute_order__recovery_of_a_wallet_recovered_in_another_cluster__done_here_too(
-    offices, scenario, admin, holder, replacement, attacker
+    offices, scenario, admin, holder, replacement
 ):
     """It was blocked there: nothing is asked of it, and blocking it again is no error."""
     block_wallet(scenario, admin, holder)
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     assert offices.share.balanceOf(replacement) == HOLDER_SHARES
 
 
@@ -325,16 +324,16 @@ def test_execute_order__second_recovery_of_one_wallet__refused(
     orders = [offices.propose_recovery(holder, replacement) for _ in range(2)]
     for order_id in orders:
         offices.ripen(order_id)
-    execute(offices, orders[0], by=holder)
+    execute(offices, orders[0], by=replacement)
     with ape.reverts(
         offices.enforcement.Enforcement_NotFrozen, account=holder.address, amount=ALL, frozen=0
     ):
-        execute(offices, orders[1], by=holder)
+        execute(offices, orders[1], by=replacement)
 
 
-def test_execute_order__recovery_on_closed_books__moves(offices, holder, replacement, attacker):
+def test_execute_order__recovery_on_closed_books__moves(offices, holder, replacement):
     close_books(offices.ground)
-    offices.recover(holder, replacement, by=attacker)
+    offices.recover(holder, replacement)
     assert offices.share.balanceOf(replacement) == HOLDER_SHARES
 
 

@@ -79,7 +79,7 @@ def test_freeze_blocked__of_a_wallet_recovered_here__refused_and_old_interests_s
     offices, scenario, holder, keeper
 ):
     attest_replacement(scenario, holder, keeper)
-    offices.recover(holder, keeper, by=keeper)
+    offices.recover(holder, keeper)
     assert not offices.share.canSend(holder)
     with ape.reverts(offices.enforcement.Enforcement_HeldBefore, account=holder.address):
         offices.freeze_blocked(holder, by=keeper)
@@ -97,7 +97,7 @@ def test_freeze_blocked__after_a_recovery_in_another_cluster__holds_the_thief_an
     scenario.issue(offices.share, [attacker], [SHARE])
 
     # The cluster of `other` has no transfer agent yet.
-    offices.recover(holder, keeper, by=attacker)
+    offices.recover(holder, keeper)
     with ape.reverts(other.share.ERC7943CannotSend, account=holder.address):
         other.share.transfer(attacker, 1, sender=holder)
     other.fund(100 * USD)
@@ -109,7 +109,7 @@ def test_freeze_blocked__after_a_recovery_in_another_cluster__holds_the_thief_an
     second = Offices(other, offices.enforcement, scenario.issuer, offices.trustee)
     role = roles.over(roles.TRANSFER_AGENT, other.cluster_id)
     scenario.system.authority.grantRole(role, scenario.issuer, 0, sender=scenario.issuer)
-    second.recover(holder, keeper, by=attacker)
+    second.recover(holder, keeper)
     assert other.share.balanceOf(keeper) == 10 * SHARE
     assert second.terms(keeper) == (ALL, ALL, 0, 0, False)
     assert second.terms(holder) == (0, 0, 0, 0, False)

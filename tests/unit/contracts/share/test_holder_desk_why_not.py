@@ -16,6 +16,7 @@ from rackstream.chain import roles
 from tests.support.capital import deploy_commanded_share
 from tests.support.desk import ZERO_ADDRESS
 from tests.support.scenario import SHARE, Scenario, travel_to
+from tests.support.system import force_role
 
 OWNED = 300 * SHARE
 CLASS = 2
@@ -73,8 +74,7 @@ class Case:
         identity.applyRules(self.share, sender=self.scenario.issuer)
 
     def block(self, wallet: AccountAPI) -> None:
-        authority = self.scenario.system.authority
-        authority.grantRole(roles.ENFORCEMENT_ROLE, self.admin, 0, sender=self.admin)
+        force_role(self.scenario.system, roles.ENFORCEMENT_ROLE, self.admin)
         self.scenario.system.identity.blockWallet(wallet, sender=self.admin)
 
 

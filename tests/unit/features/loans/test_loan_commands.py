@@ -18,6 +18,7 @@ from tests.support.borrowing import PRINCIPAL, RATE_BPS
 from tests.support.pages import dollars_after, text_of, visiting
 from tests.support.raising import DAY
 from tests.support.scenario import USD, travel_to
+from tests.support.system import unfix_issuer
 
 pytestmark = pytest.mark.usefixtures("borrowing")
 
@@ -165,6 +166,7 @@ def test_claim__vehicle_replaced__still_pays_and_can_be_swept(
     travel_to(lent.facility.loan().startsAt + 30 * DAY)
     lent.earn(customer, 90_000 * USD)
     system = lent.scenario.system
+    unfix_issuer(system, 1)
     arguments = 1, lent.raised.vehicle, customer
     call = system.registry.replaceIssuer.encode_input(*arguments)
     system.authority.schedule(system.registry, call, 0, sender=registrar)

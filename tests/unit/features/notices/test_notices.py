@@ -9,7 +9,7 @@ import icalendar
 import pytest
 from ape import chain
 
-from rackstream.chain.roles import DISPUTES_ROLE
+from rackstream.chain.roles import DISPUTES_ROLE, TRUSTEE, over
 from rackstream.features.notices.feeds import Feed
 from rackstream.features.notices.notice import Action, Kind, Notice, Weight
 from tests.support.borrowing import offer_and_borrow
@@ -19,6 +19,7 @@ from tests.support.owners import days_later, deployment, life, owned  # noqa: F4
 from tests.support.pages import visiting
 from tests.support.raising import DAY
 from tests.support.scenario import SHARE, USD, current_epoch, default_spec
+from tests.support.system import force_role, unfix_issuer
 
 # ruff: noqa: F811
 
@@ -86,20 +87,24 @@ def test_notices__vehicle_is_replaced__warn_before_and_after(
     data = registry.replaceIssuer.encode_input(1, owned.raised.vehicle, customer)
     authority.schedule(registry, data, 0, sender=registrar)
 
+    announced_at = chain.blocks.head.timestamp
+    assert "vehicle-replaced" not in notices()
+    unfix_issuer(life.system, 1)
     announced = notices(relayer)["vehicle-replaced"]
-    assert announced["deadline"] == chain.blocks.head.timestamp + 14 * DAY
+    assert announced["deadline"] == announced_at + 14 * DAY
     days_later(14)
     authority.execute(registry, data, sender=registrar)
     assert "has replaced" in notices()["vehicle-replaced"]["text"]
 
 
-def test_notices__legal_orders__reach_only_their_wallet(
+def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     notices, life, transfer_agent, holder, other_holder, customer
 ):
     court = life.system.enforcement
     court.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
     court.proposeForcedTransfer(1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent)
-    assert notices() == {}
+    assert notices().keys() == {"forced-transfer"}
+    assert notices()["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
     attest_replacement(life, holder, customer)
     court.freeze(1, holder, ALL, DOCUMENT, sender=transfer_agent)
     court.proposeRecovery(1, holder, customer, DOCUMENT, sender=transfer_agent)
@@ -108,9 +113,20 @@ def test_notices__legal_orders__reach_only_their_wallet(
 
     assert "frozen 5 shares" in taken["freeze"]["text"]
     assert taken["forced-transfer"]["deadline"] == court.order(1).executableAt
-    assert lost.keys() == {"freeze", "recovery"}
+    assert lost.keys() == {"freeze", "recovery", "forced-transfer"}
+    assert notices(customer)["recovery"]["command"] == "rackstream legal-order execute 2"
     court.cancelOrder(2, sender=transfer_agent)
     assert lost.keys() - notices().keys() == {"recovery"}
+
+
+def test_notices__trustee_is_also_transfer_agent__warn_while_it_is(
+    notices, terminal, life, transfer_agent, registrar
+):
+    line = f"cluster appoint 1 --power trustee --who {transfer_agent} --yes"
+    assert "is both trustee and transfer agent" in terminal.run(line, registrar).stderr
+    assert notices().keys() == {"both-offices"}
+    life.system.authority.revokeRole(over(TRUSTEE, 1), transfer_agent, sender=registrar)
+    assert notices() == {}
 
 
 def _offer_loan(terminal, life, lender):
@@ -222,11 +238,11 @@ def test_page__financed_cluster_at_a_new_block__takes_few_requests(
 
 
 def test_notices__figures_are_disputed__last_until_the_ruling(
-    notices, life, admin, oracle_admin, keeper, customer
+    notices, life, oracle_admin, keeper, customer
 ):
-    oracle, authority = life.system.oracle, life.system.authority
+    oracle = life.system.oracle
     oracle.setDisputeWindow(3_600, sender=oracle_admin)
-    authority.grantRole(DISPUTES_ROLE, customer, 0, sender=admin)
+    force_role(life.system, DISPUTES_ROLE, customer)
     reporters, epoch = ReporterGroup(oracle, tuple(reporter_keys(4)), keeper), oracle.nextEpoch(1)
     report = reporters.report(epoch, Figures(1))
     reporters.post_at(int(chain.pending_timestamp) + DAY // 2, report)

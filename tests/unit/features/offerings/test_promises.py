@@ -6,9 +6,16 @@ import pytest
 
 from rackstream.chain import contract_releases
 from rackstream.errors import Conflict, Incoherent
+from rackstream.features.clusters.offering_terms import LoanLimits
 from rackstream.features.loans.plans import borrowing
 from rackstream.features.offerings import creation
-from rackstream.features.offerings.promises import NOT_PROMISED, PROMISES, Figures, promises_of
+from rackstream.features.offerings.promises import (
+    NOT_PROMISED,
+    PROMISES,
+    SAFEGUARDS,
+    Figures,
+    promises_of,
+)
 from tests.architecture.tree import ROOT
 
 FIGURES = Figures(2_560_000 * 10**6, 120_000, 350_000, (), 1_800_000_000)
@@ -18,6 +25,8 @@ def test_docs__every_promise_and_limit__is_there_word_for_word():
     page = " ".join((ROOT / "docs" / "promises.md").read_text().split())
     for number, promise in enumerate(PROMISES, start=1):
         assert f"{number}. **{promise.title}.** {promise.text}" in page
+    assert all(f"**{each.title}.** {each.text}" in page for each in SAFEGUARDS)
+    assert all(text.count(". ") < 5 for text in NOT_PROMISED.values())
     assert all(text in page for text in NOT_PROMISED.values())
 
 
@@ -31,6 +40,12 @@ def test_promises_of__each_release__says_what_it_keeps_or_lacks():
         newest
     )
     assert told(newest, replace(FIGURES, pays_lost_wallets=True)).count("Lacks promise 10") == 2
+    old_deployment = replace(FIGURES, has_safeguards=False)
+    assert "Lacks promised safeguard “No key takes over”" in told(newest, old_deployment)
+    assert "Leases and loans against shares still pay" in told("0.5.0", old_deployment)
+    spare = replace(old_deployment, loans=[LoanLimits(10**12, 1_200, is_spare=True)])
+    assert "Lacks promise 4" in told("0.5.0", spare)
+    assert "Lacks promise 4" not in told("0.5.0", old_deployment) + told(newest, spare)
     assert "Holders have no vote" in told("0.3.0")
     assert "does not know" in told(None)
 

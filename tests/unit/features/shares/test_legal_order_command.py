@@ -93,7 +93,8 @@ def test_recover__confirmed_and_executed__moves_everything(
     assert confirmed.stdout == f"{line}confirmed, {window}"
     assert f"executed from {utc(at)}" in terminal.refused("legal-order execute 1", attacker)
     travel_to(at)
-    assert terminal.old("order --execute 1", attacker).stdout == f"{line}executed\n"
+    assert "Only the new wallet" in terminal.refused("legal-order execute 1", attacker)
+    assert terminal.old("order --execute 1", keeper).stdout == f"{line}executed\n"
     assert terminal.old("order").stdout == f"{line}executed\n"
     assert share.balanceOf(keeper) == OWNED
 
@@ -116,6 +117,21 @@ def test_transfer__frozen_shares__waits_and_can_be_cancelled(
     assert [order["orderId"] for order in terminal.json("legal-order list")["orders"]] == [2, 1]
     assert terminal.ok("legal-order cancel 2", trustee).endswith("; cancelled\n")
     assert "There is no order 3" in terminal.refused("legal-order view 3")
+
+
+def test_confirm__freeze_would_expire_first__keeps_the_shares_frozen(
+    terminal, record, share, holder, other_holder, transfer_agent, trustee, attacker
+):
+    record.send(transfer_agent, plans.freeze, 1, holder.address, 4 * SHARE, REFERENCE)
+    parties = f"--owner {holder.address} --to {other_holder.address} --reference a"
+    terminal.ok(f"legal-order transfer 1 {parties} --shares 3", transfer_agent)
+
+    terminal.ok("legal-order confirm 1", trustee)
+
+    travel_to(now() + FORCED_TRANSFER_DELAY)
+    record.send(attacker, plans.expire_freeze, 1, holder.address)
+    terminal.ok("legal-order execute 1", attacker)
+    assert share.balanceOf(holder) == OWNED - 3 * SHARE
 
 
 def test_confirm__trustee_that_signs_elsewhere__gets_a_batch(

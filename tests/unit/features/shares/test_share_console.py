@@ -176,7 +176,7 @@ def test_recover__confirmed_and_executed__is_told_at_every_step(
     refused = shown("execute", 1, who=attacker)
     assert refused == f"The order can be executed from {utc(at)}."
     travel_to(at + DAY)
-    assert shown("execute", 1, who=attacker) == f"{line}executed"
+    assert shown("execute", 1, who=relayer) == f"{line}executed"
     assert (
         life.system.share_at(life.system.registry.cluster(1).share).balanceOf(relayer)
         == 300 * SHARE

@@ -28,7 +28,7 @@ def life(record, deployer, registrar, kyc_provider, issuer, operator, trustee):
 def test_offering__older_release__names_each_promise_that_it_lacks(terminal):
     promises = terminal.json("offering view 1")["promises"]
     lacking = [term["name"] for party in promises.values() for term in party]
-    assert len({name for name in lacking if name.startswith("Lacks promise")}) == 10
+    assert len({name for name in lacking if name.startswith("Lacks promise")}) == 10 + 4
     assert "even if you vote no" in promises["holders"][0]["text"]
 
 

@@ -56,6 +56,51 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     assert [authority.hasRole(role, who)[0] for who in (operator, customer)] == [False, True]
 
 
+def _carry(terminal, keep, holder, options):
+    """The largest holder proposes and votes, and the keeper executes the result."""
+    proposal = proposal_in(terminal.ok(f"vote propose 1 {options}", holder))
+    days_later(3)
+    terminal.ok(f"vote cast 1 {proposal} for", holder)
+    days_later(7)
+    assert keep(VoteTasks)[0] == ["execute-proposal"]
+
+
+def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_agent(
+    terminal, life, keep, get, holder, other_holder, transfer_agent, trustee, customer
+):
+    terminal.ok(f"share freeze create 1 --wallet {holder} --whole --reference a", transfer_agent)
+    parties = f"--owner {holder} --to {other_holder} --shares 1000 --reference a"
+    terminal.ok(f"legal-order transfer 1 {parties}", transfer_agent)
+    terminal.ok("legal-order confirm 1", trustee)
+    (form,) = get(f"/portfolio/{trustee}/propose?clusters=1&change=cancel-transfers")
+    assert "Cancel the open forced transfers up to order 1" in form.text
+
+    _carry(terminal, keep, holder, f"--cancel-transfers 1 --replace-transfer-agent {customer}")
+
+    assert keep(VoteTasks)[0] == ["make-call"]
+    assert terminal.json("legal-order view 1")["status"] == "cancelled"
+    days_later(14)
+    assert keep(VoteTasks)[0] == ["make-call"]
+    role, authority = roles.over(roles.TRANSFER_AGENT, 1), life.system.authority
+    assert [authority.hasRole(role, who)[0] for who in (transfer_agent, customer)] == [False, True]
+
+
+def test_draw_reserve__above_the_yearly_limit__needs_the_holders_yes(
+    terminal, owned, life, keep, holder, issuer, trustee, customer, attacker
+):
+    owned.earn(customer, 5_000_000 * 10**6)
+    dollars = default_spec()["reserveTargetUsd6"] // 10**6 // 2
+    draw = f"draw-reserve 1 --dollars {dollars} --payee {attacker}"
+    assert "consent draw-reserve" in terminal.refused(f"cluster {draw} --reference a", trustee)
+    (call,) = ids_in(terminal.ok(f"consent {draw} --document a", trustee))
+    terminal.ok(f"consent approve 1 {call}", issuer)
+
+    _carry(terminal, keep, holder, f"--agree {call}")
+
+    assert keep(VoteTasks)[0] == ["make-call"]
+    assert life.system.stablecoin.balanceOf(attacker) == dollars * 10**6
+
+
 def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, customer):
     line = f"vote propose 1 --sponsor {customer} --text 'Too slow'"
     first = proposal_in(terminal.ok(line, trustee))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from rackstream.chain.contracts import Contract
+from rackstream.chain.contracts import At, Contract
 from rackstream.chain.deployments import OFFERING
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -84,3 +84,11 @@ def dispute_risk(cluster_id: int, deliver_by: int) -> str:
         " trustee can agree on a later date before then:"
         f" `rackstream consent request {cluster_id} --deliver-by DATE`"
     )
+
+
+async def is_issuer_fixed(platform: Platform, cluster_id: int, block: At = "latest") -> bool:
+    """Whether nobody can replace the issuer. A registry before release 0.6.0 fixes none."""
+    try:
+        return bool(await platform.registry.read("isIssuerFixed", cluster_id, block=block))
+    except ContractReverted:
+        return False

@@ -157,7 +157,9 @@ class LeaseBook:
             case "RefundDeferred":
                 self.owed_usd6[fields["holder"]] = fields["owedUsd6"]
             case "RefundPaid":
-                del self.owed_usd6[fields["holder"]]
+                # A part can still wait for a wallet's recovery.
+                if left := self.owed_usd6.pop(fields["holder"]) - fields["amountUsd6"]:
+                    self.owed_usd6[fields["holder"]] = left
             case _:
                 self.leases[fields["leaseId"]] = _changed(self.leases[fields["leaseId"]], event)
 

@@ -10,6 +10,7 @@ import click
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
+    ID,
     Function,
     Reference,
     SixDecimals,
@@ -103,6 +104,8 @@ def request_options(function: Function) -> Function:
         ("--deliver-by", UtcTime(), "Let the cluster start later."),
         ("--operator", Wallet(), "Appoint one more operator."),
         ("--transfer-agent", Wallet(), "Appoint one more transfer agent."),
+        ("--replace-transfer-agent", Wallet(), "Replace the transfer agent by this one."),
+        ("--cancel-transfers", ID, "Cancel the open forced transfers up to this order."),
         ("--dismiss-operator", Wallet(), "Dismiss an operator."),
         ("--dismiss-transfer-agent", Wallet(), "Dismiss a transfer agent."),
         ("--unblock-loan", click.IntRange(1, 4), "Lift the block on the loan of this rank."),
@@ -136,6 +139,8 @@ async def requested_calls(
         "deliver_by": calls.later_delivery,
         "operator": partial(calls.appointment, power=OPERATOR),
         "transfer_agent": partial(calls.appointment, power=TRANSFER_AGENT),
+        "replace_transfer_agent": calls.new_transfer_agent,
+        "cancel_transfers": calls.transfer_cancellation,
         "dismiss_operator": partial(calls.dismissal, power=OPERATOR),
         "dismiss_transfer_agent": partial(calls.dismissal, power=TRANSFER_AGENT),
         "unblock_loan": calls.loan_unblock,
@@ -208,6 +213,21 @@ async def wind_up(
     from rackstream.features.loans.plans.borrowing import winding_up
 
     call = await winding_up(run.platform, cluster_id, payer, price, _KINDS.index(kind), document)
+    await send_consent(run, cluster_id, call)
+
+
+@consent.sends("draw-reserve", signer=OFFICE)
+@cluster_argument
+@click.option("--dollars", "amount", type=SixDecimals(), required=True, help="The amount.")
+@click.option("--payee", type=Wallet(), required=True, help="Such as the seller of a GPU.")
+@click.option("--document", type=Reference(), required=True, help=DOCUMENT_HELP)
+async def draw_reserve(
+    run: Run, cluster_id: int, amount: int, payee: Address, document: bytes
+) -> None:
+    """Request a draw on the reserve above the trustee's yearly limit, and agree to it."""
+    from rackstream.features.loans.plans.calls import reserve_draw
+
+    call = reserve_draw(run.platform, cluster_id, amount, payee, document)
     await send_consent(run, cluster_id, call)
 
 

@@ -135,7 +135,8 @@ REVERTS: Final[Reverts] = {
     "Facility_ZeroAddress": "The zero address cannot be a loan’s payee, agent or Vehicle.",
     "Facility_InvalidPayee": (
         "The loan cannot be paid to {payee}. It goes to the offering’s supplier, unless that wallet"
-        " is frozen or lost, or it refinances a more senior loan whose lending has ended."
+        " is frozen or lost, or it refinances a more senior loan whose lending has ended. A spare"
+        " facility can only refinance."
     ),
     "Facility_NotATranche": "The income of cluster {clusterId} would not repay this loan.",
     "Facility_TablePointTooHigh": (

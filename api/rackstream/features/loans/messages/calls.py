@@ -257,9 +257,28 @@ def _declare(_: int, account: str, from_epoch: int, document: bytes) -> Describe
     )
 
 
+def _replace_agent(previous: str, agent: str) -> DescribedCall:
+    details = () if previous == ZERO_ADDRESS else (("In place of", previous),)
+    return DescribedCall(f"Make {agent} the transfer agent", details)
+
+
+def _cancel_transfers(_: int, last_order_id: int) -> DescribedCall:
+    return DescribedCall(f"Cancel the open forced transfers up to order {last_order_id}")
+
+
+def _draw_reserve(_: int, amount_usd6: int, payee: str, document: bytes) -> DescribedCall:
+    return DescribedCall(
+        f"Pay {dollars(amount_usd6)} from the reserve to {payee}",
+        (("document's hash or name", to_hex(document)),),
+    )
+
+
 _WORDS: Final[Mapping[tuple[str, str], Callable[..., DescribedCall | None]]] = {
     ("Vehicle", "windUp"): _wind_up,
     ("Vehicle", "changeSponsor"): _change_sponsor,
+    ("Vehicle", "replaceTransferAgent"): _replace_agent,
+    ("Enforcement", "cancelTransfers"): _cancel_transfers,
+    ("Waterfall", "drawReserve"): _draw_reserve,
     ("Offering", "changePayee"): _change_payee,
     ("Offering", "postpone"): _postpone,
     ("Facility", "open"): _open_loan,

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.contracts import Contract
+from rackstream.chain.contracts import ZERO_ADDRESS, Contract
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import Conflict, NotFound, UndecodableAnswer
@@ -18,9 +18,12 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
 from rackstream.features.loans.reader.vehicles import debts_of, facilities_of, facility_of
 from rackstream.features.offerings.contract import Vehicle
+from rackstream.features.offerings.promises import WITHOUT_SAFEGUARDS, has_safeguards
 from rackstream.features.offerings.reader.pending_calls import new_payee_of
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
+from rackstream.features.shares.contract import OrderKind
+from rackstream.features.shares.reader import read_order
 from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.types import Address
 
@@ -106,6 +109,49 @@ async def dismissal(
     if not await platform.authority.has_role(role, account):
         raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
     return VehicleCall.to(platform.authority, "revokeRole", role, account)
+
+
+async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address) -> VehicleCall:
+    """`agent` replaces the longest-serving transfer agent, or fills the empty seat."""
+    vehicle = await vehicle_of(platform, cluster_id)
+    if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
+        raise Conflict(
+            f"cluster {cluster_id} is older than contract release 0.6.0, so its trustee must agree:"
+            " use --transfer-agent and --dismiss-transfer-agent"
+        )
+    agents = await members_of(platform, roles.over(roles.TRANSFER_AGENT, cluster_id))
+    return VehicleCall.to(vehicle, "replaceTransferAgent", (ZERO_ADDRESS, *agents)[-1], agent)
+
+
+async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: int) -> VehicleCall:
+    """The cluster's open forced transfers up to this order are cancelled."""
+    _require_safeguards(platform, "only trustee and transfer agent can cancel an order")
+    order = await read_order(platform, order_id)
+    if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
+        raise Conflict(
+            f"order {order_id} is no forced transfer in cluster {cluster_id}. No vote can cancel a"
+            " recovery",
+            value=order_id,
+        )
+    return VehicleCall.to(platform.contract("Enforcement"), "cancelTransfers", cluster_id, order_id)
+
+
+def reserve_draw(
+    platform: Platform, cluster_id: int, usd6: int, payee: Address, document: bytes
+) -> VehicleCall:
+    """A payment from the reserve that does not count towards the trustee's yearly limit."""
+    _require_safeguards(platform, "the trustee draws any amount with `cluster draw-reserve`")
+    return VehicleCall.to(platform.waterfall, "drawReserve", cluster_id, usd6, payee, document)
+
+
+async def _release_of(platform: Platform, vehicle: Vehicle) -> str | None:
+    release = platform.releases.of_code(Vehicle.ABI, await platform.client.code_at(vehicle.address))
+    return release.name if release else None
+
+
+def _require_safeguards(platform: Platform, instead: str) -> None:
+    if not has_safeguards(platform):
+        raise Conflict(f"this deployment is older than contract release 0.6.0: {instead}")
 
 
 async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:

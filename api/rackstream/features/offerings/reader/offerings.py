@@ -37,7 +37,7 @@ from rackstream.features.offerings.contract import (
     first_block,
 )
 from rackstream.features.offerings.lost_wallets import pays_lost_wallets
-from rackstream.features.offerings.promises import Figures, Promises, promises_of
+from rackstream.features.offerings.promises import Figures, Promises, has_safeguards, promises_of
 from rackstream.features.offerings.terms import TermSheet
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
@@ -140,8 +140,8 @@ class OfferingReader:
             has_vote = await governance_of(vehicle, block=block) is not None
             caps = (await vehicle.read("routineLimits"))[1:] if has_vote else (0, 0)
             loans = list((await self.loan_limits(vehicle.address)).values())
-            is_old = pays_lost_wallets(self._platform)
-            figures = Figures(hardware.price_paid_usd6, caps[0], caps[1], loans, 0, is_old)
+            shared = pays_lost_wallets(self._platform), has_safeguards(self._platform)
+            figures = Figures(hardware.price_paid_usd6, caps[0], caps[1], loans, 0, *shared)
             self._rules[vehicle.address] = has_vote, release.name if release else None, figures
         has_vote, name, figures = self._rules[vehicle.address]
         return has_vote, promises_of(name, replace(figures, deliver_by=deliver_by))

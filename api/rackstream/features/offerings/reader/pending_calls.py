@@ -35,7 +35,13 @@ _NEED_HOLDERS: Final = frozenset(
     }
 )
 _HOLDERS_ALONE: Final = frozenset(
-    {CallKind.REPLACE_SPONSOR, CallKind.DISMISS_OPERATOR, CallKind.APPOINT_OPERATOR}
+    {
+        CallKind.REPLACE_SPONSOR,
+        CallKind.DISMISS_OPERATOR,
+        CallKind.APPOINT_OPERATOR,
+        CallKind.REPLACE_TRANSFER_AGENT,
+        CallKind.CANCEL_TRANSFERS,
+    }
 )
 
 
@@ -156,7 +162,7 @@ class PendingCallReader:
         kind = await governance.covenants.kind_of(target, data, block=block) if governance else None
         agreed = {office for office, consent in consents.items() if consent.agreed}
         is_needed = {
-            Office.TRUSTEE: True,
+            Office.TRUSTEE: kind is not CallKind.CANCEL_TRANSFERS,
             Office.LEAD_AGENT: has_agent and kind is not CallKind.REFINANCE,
             Office.HOLDERS: kind in _NEED_HOLDERS,
         }

@@ -178,7 +178,9 @@ class ShareLoanBook:
         elif name == "PaymentDeferred":
             self.owed_usd6[fields["lender"]] = fields["owedUsd6"]
         elif name == "OwedPaid":
-            del self.owed_usd6[fields["lender"]]
+            # A part can still wait for a wallet's recovery.
+            if left := self.owed_usd6.pop(fields["lender"]) - fields["amountUsd6"]:
+                self.owed_usd6[fields["lender"]] = left
         else:
             loan_id = ShareLoanId(fields["clusterId"], fields["borrower"])
             loan = self.loans.get(loan_id)

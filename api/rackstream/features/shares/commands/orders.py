@@ -60,7 +60,8 @@ async def transfer(
 ) -> None:
     """Propose to move frozen shares.
 
-    Freeze them first. The trustee then confirms the order, and anybody executes it after 7 days.
+    Freeze them first. The trustee then confirms the order, and anybody executes it after 30 days:
+    7 before contract release 0.6.0. Meanwhile the holders of an offered cluster can cancel it.
     """
     from rackstream.features.shares.plans import propose_transfer
 
@@ -80,8 +81,8 @@ async def recover(
 ) -> None:
     """Propose to move everything from a lost wallet to another one of the same investor.
 
-    Freeze the whole wallet first. The trustee then confirms the order, and anybody executes it
-    after 14 days.
+    Freeze the whole wallet first. The trustee then confirms the order, and the new wallet executes
+    it after 14 days.
     """
     from rackstream.features.shares.plans import propose_recovery
 
@@ -92,7 +93,7 @@ async def recover(
 @legal_order.sends("confirm", signer="the cluster's trustee")
 @_order_argument
 async def confirm(run: Run, order_id: int) -> None:
-    """Confirm a proposed order."""
+    """Confirm a proposed order, and keep the shares of a forced transfer frozen for it."""
     await _act(run, order_id, "confirm")
 
 
@@ -103,7 +104,7 @@ async def cancel(run: Run, order_id: int) -> None:
     await _act(run, order_id, "cancel")
 
 
-@legal_order.sends("execute", signer="anybody")
+@legal_order.sends("execute", signer="anybody; for a recovery, the new wallet")
 @_order_argument
 async def execute(run: Run, order_id: int) -> None:
     """Execute a confirmed order after its waiting time."""

@@ -1,0 +1,93 @@
+"""Notices about a cluster's trustee and transfer agent, who together can move shares."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.followed_events import FollowedEvents
+from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.features.clusters.messages import both_offices
+from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from rackstream.features.offerings.promises import has_safeguards
+from rackstream.features.shares.contract import Order
+from rackstream.features.shares.reader import OpenOrderReader
+from rackstream.formatting import shares, utc
+from rackstream.kit.caches import BLOCKS_KEPT, cached
+from rackstream.types import Address, ClusterId
+
+_GLOSSARY: Final = "/glossary#legal-order"
+
+
+class OfficerReader:
+    def __init__(self, platform: Platform) -> None:
+        self._orders = OpenOrderReader(platform) if has_safeguards(platform) else None
+        self._changes: FollowedEvents | None = None
+        if record := platform.deployment.find("Authority"):
+            names = ["RoleGranted", "RoleRevoked"]
+            self._changes = FollowedEvents(platform.authority, names, record.block)
+
+    async def notices(self, block: Block, cluster_id: ClusterId, has_vote: bool) -> list[Notice]:
+        holders = await self._holders(block)
+        trustees, agents = (
+            holders[roles.over(power, cluster_id)]
+            for power in (roles.TRUSTEE, roles.TRANSFER_AGENT)
+        )
+        action = Action("See what they can do", _GLOSSARY, "rackstream legal-order list")
+        notices = [
+            Notice(
+                Kind.BOTH_OFFICES, Weight.WARNING, cluster_id, both_offices(one), action, key=one
+            )
+            for one in sorted(trustees & agents)
+        ]
+        if has_vote and self._orders:
+            notices += _of_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
+        return notices
+
+    @cached(BLOCKS_KEPT)
+    async def _holders(self, block: Block) -> defaultdict[int, set[Address]]:
+        holders: defaultdict[int, set[Address]] = defaultdict(set)
+        for event in await self._changes.until(block.number) if self._changes else ():
+            members = holders[event.fields["roleId"]]
+            (members.add if event.name == "RoleGranted" else members.discard)(
+                event.fields["account"]
+            )
+        return holders
+
+
+def _of_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:
+    """One notice for all open forced transfers, since one vote cancels them."""
+    if not orders:
+        return
+    at, last = orders[0].executable_at, orders[-1].order_id
+    text = (
+        f"Legal orders can move {shares(sum(order.amount for order in orders))} shares by force"
+        f" from {utc(at)} on, unless the holders cancel them by a vote, which takes up to 12 days."
+    )
+    command = f"rackstream vote propose {cluster_id} --cancel-transfers {last}"
+    action = Action("Propose to cancel them", f"/cluster/{cluster_id}/votes", command)
+    yield Notice(
+        Kind.FORCED_TRANSFER, Weight.WARNING, cluster_id, text, action, at, key=f"all-{last}"
+    )
+
+
+def of_own_recovery(order: Order) -> Notice:
+    """Tells the new wallet to execute its recovery."""
+    text = (
+        f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
+        f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."
+    )
+    command = f"rackstream legal-order execute {order.order_id}"
+    action, cluster_id = Action("Execute it", _GLOSSARY, command), ClusterId(order.cluster_id)
+    return Notice(
+        Kind.RECOVERY,
+        Weight.WARNING,
+        cluster_id,
+        text,
+        action,
+        order.expires_at,
+        key=order.order_id,
+    )
