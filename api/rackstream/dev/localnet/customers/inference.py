@@ -136,7 +136,7 @@ class InferenceCustomers:
         """Wait until the gateway's cached time is newer than the chain's last jump. Until then, an
         x402 payment seems to be valid for too long, and is refused."""
         # The answer shows that no reading from before the jump is still under way.
-        await self._look("/healthz")
+        await self._look("/livez")
         await asyncio.sleep(CACHE_SECONDS)
 
     async def ask(self, requests: Iterable[LlmRequest]) -> None:
