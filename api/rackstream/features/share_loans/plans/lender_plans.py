@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import Plan, Summary
-from rackstream.features.offerings.delivery_risks import read_share_warnings
+from rackstream.features.offerings.delivery_risks import STANDING_OFFER, read_share_warnings
 from rackstream.features.share_loans import messages as words
 from rackstream.features.share_loans.contract import (
     START_MULTIPLE,
@@ -81,7 +81,7 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
         "post",
         offer,
         approval=await context.dollar_approval(offer.amount_usd6),
-        terms=await read_share_warnings(context.platform, offer.cluster_id),
+        terms=[*await read_share_warnings(context.platform, offer.cluster_id), STANDING_OFFER],
         done_before=next(same, None),
         invests_in=[offer.cluster_id],
         party="holders",
