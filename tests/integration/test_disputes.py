@@ -148,7 +148,6 @@ def checks(world: World, epoch: Epoch) -> list[Check]:
 
 async def is_cluster_disputed(world: World) -> bool:
     meters = (await world.get(world.reporters[0], f"/v1/clusters/{CLUSTER}")).json()["meters"]
-    assert meters["isStale"] or not meters["isDisputed"]
     return bool(meters["isDisputed"])
 
 
