@@ -44,7 +44,7 @@ def pytest_configure() -> None:
     """
     built.containers()
     # `up` writes a profile, which must not replace the developer's own.
-    os.environ["XDG_CONFIG_HOME"] = _config_home.name
+    os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_CACHE_HOME"] = _config_home.name
     make_lean()
     make_reverts_strict()
     configure_search()

@@ -65,9 +65,7 @@ async def _run_until_signal(settings: AccessSettings, deployment: Deployment) ->
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     clock = clock_of(settings)
     hook = HookRunner(settings.hook, settings.data_dir / "open.json", settings.hook_timeout_s)
-    client = ChainClient(
-        *settings.rpc_urls, chain_id=settings.chain_id, origin=deployment.origin, is_following=True
-    )
+    client = ChainClient.for_deployment(deployment, *settings.rpc_urls, is_following=True)
     watch = AccessWatch(
         client,
         deployment,

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, count
 from typing import Final
 
 from rackstream.audit.cross_checks import ClusterDoubt, CrossChecks
@@ -230,13 +230,24 @@ class RevenueAuditor(EventReader):
     async def first_block(self, epoch: Epoch, to: Block) -> int:
         """The first block of an epoch, or the registry's first block if that is later."""
         low, high, begins = self._blocks[self._registry.ABI], to.number, epoch_start(epoch)
-        while low < high:
-            middle = (low + high) // 2
+        if await self._block_time(low) >= begins:
+            return low
+        if to.time < begins:
+            return high
+        # Blocks come regularly, so a guess by time is usually right. Every third step halves the
+        # range, in case it is not.
+        self._times[high] = to.time
+        for step in count(1):
+            if high - low == 1:
+                break
+            first, last = self._times[low], self._times[high]
+            guess = (high - low) * (begins - first) // (last - first)
+            middle = low + min(max(guess if step % 3 else (high - low) // 2, 1), high - low - 1)
             if await self._block_time(middle) < begins:
-                low = middle + 1
+                low = middle
             else:
                 high = middle
-        return low
+        return high
 
 
 def _collection(event: DecodedEvent) -> bytes:

@@ -154,7 +154,7 @@ class BatchingClient(ChainClient):
             recent.head = max(recent.head, block, key=lambda head: head.number)
             recent.keep(block)
         else:
-            self._recent = RecentBlocks(block, super()._some_logs)
+            self._recent = RecentBlocks(block, super().read_logs)
         return block
 
     async def continues(self, earlier: Block, block: Block) -> bool:
@@ -167,7 +167,7 @@ class BatchingClient(ChainClient):
         if self._recent:
             self._recent.follow(address, topics)
 
-    async def _some_logs(
+    async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
         if recent := self._recent:
@@ -175,7 +175,7 @@ class BatchingClient(ChainClient):
             found = await recent.logs(wanted, blocks, kept, await self.lag_blocks())
             if found is not None:
                 return found, len(blocks)
-        return await super()._some_logs(wanted, first, last, is_newest_first)
+        return await super().read_logs(wanted, first, last, is_newest_first)
 
     async def call(
         self,

@@ -12,12 +12,14 @@ import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, Self
 
 from rackstream.chain import providers
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG
-from rackstream.chain.deployments import ContractRecord
+from rackstream.chain.deployments import ContractRecord, Deployment
+from rackstream.chain.event_cache import EventCache
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_log, decode_logs
 from rackstream.chain.node import LOGS_METHOD, Node, Result, integer
 from rackstream.chain.providers import Providers, tag
@@ -77,6 +79,27 @@ class ChainClient(Providers):
         self._is_following = is_following
         self._receipt_block = -1
         self._pinned_until = 0.0
+        self._cache: EventCache | None = None
+
+    @classmethod
+    def for_deployment(
+        cls,
+        deployment: Deployment,
+        *urls: str,
+        say: Callable[[str], None] | None = None,
+        **options: Any,
+    ) -> Self:
+        """A client that keeps the deployment's old events on disk, unless the chain is local.
+        `say` shows the progress of a long reading; by default it is logged."""
+        client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
+        if client.is_public and deployment.origin is not None:
+            client._cache = EventCache(client, deployment, say or _log)
+        return client
+
+    async def close(self) -> None:
+        await super().close()
+        if self._cache is not None:
+            self._cache.close()
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
@@ -107,6 +130,16 @@ class ChainClient(Providers):
         Raises NodeRefused if the chain has no such block.
         """
         return await (self.head() if self._is_pinned(which) else self._block(which))
+
+    async def transactions_in(self, number: int) -> list[Any] | None:
+        """A block's transactions in JSON-RPC's format; None if the node does not have the block.
+        A recent block is waited for, because the node may lag."""
+        is_recent = number > self.newest - await self.lag_blocks()
+        read = partial(self._read_block, number) if is_recent else self._read
+        with suppress(NodeRefused):
+            if whole := await read("eth_getBlockByNumber", [hex(number), True], _unchanged):
+                return list(whole["transactions"])
+        return None
 
     async def continues(self, earlier: Block, block: Block) -> bool:
         """Whether `block` is `earlier`, or follows it on the same chain."""
@@ -197,9 +230,12 @@ class ChainClient(Providers):
     ) -> AsyncIterator[Log]:
         """Iterate over matching events, reading only as far as the caller goes. Both blocks are
         included."""
-        wanted = LogFilter(addresses, topics)
+        wanted, cache = LogFilter(addresses, topics), self._cache
+        if cache is not None and self._is_following:
+            await cache.keep_up()
+        read = self.read_logs if cache is None else cache.read
         while from_block <= to_block:
-            found, blocks = await self._some_logs(wanted, from_block, to_block, is_newest_first)
+            found, blocks = await read(wanted, from_block, to_block, is_newest_first)
             if is_newest_first:
                 to_block -= blocks
                 found.reverse()
@@ -208,7 +244,7 @@ class ChainClient(Providers):
             for log in found:
                 yield log
 
-    async def _some_logs(
+    async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
         """Call `LogReader.read` on the first node that has these events.
@@ -424,3 +460,14 @@ def _calldata(answer: Any, to: Address) -> bytes | None:
     if answer is None or (answer.get("to") or "").lower() != to.lower():
         return None
     return _bytes(answer["input"])
+
+
+def _unchanged(answer: Any) -> Any:
+    return answer
+
+
+def _log(text: str) -> None:
+    # Only services get here, and structlog is slow to import.
+    import structlog
+
+    structlog.get_logger().info(text)

@@ -9,7 +9,7 @@ from typing import Final, Generic, TypeVar
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import Contract, DecodedEvent
-from rackstream.chain.views import Log
+from rackstream.chain.views import Block, Log
 
 _Book = TypeVar("_Book")
 _Group = TypeVar("_Group")
@@ -40,7 +40,7 @@ class FollowedEvents:
         self._names = names
         self._start = self._next = start
         self._first_indexed = first_indexed
-        self._last_hash: bytes | None = None
+        self._anchor: Block | None = None
         self._events: list[DecodedEvent] = []
         self._times: dict[int, int] = {}
         self._turn = asyncio.Lock()
@@ -58,10 +58,10 @@ class FollowedEvents:
         client = self._contract.client
         async with self._turn:
             if await self._is_replaced(block):
-                self._next, self._last_hash = self._start, None
+                self._next, self._anchor = self._start, None
                 self._events, self._times = [], {}
             young_blocks = await client.blocks_in(SETTLED)
-            if self._last_hash:
+            if self._anchor:
                 await self._keep((block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
             elif block - self._next >= young_blocks:
                 await self._keep(min(block, (await client.block()).number - young_blocks))
@@ -70,20 +70,21 @@ class FollowedEvents:
             return self._events, count, young
 
     async def _is_replaced(self, known_block: int) -> bool:
-        """Whether the chain no longer has the last block that was kept."""
-        client, last = self._contract.client, self._next - 1
-        if self._last_hash is None:
+        """Whether the chain no longer has the block up to which events are kept."""
+        client, anchor = self._contract.client, self._anchor
+        if anchor is None:
             return False
-        if known_block < last and (await client.block()).number < last:
+        if known_block < anchor.number and (await client.block()).number < anchor.number:
             return True
-        return (await client.block(last)).hash != self._last_hash
+        return (await client.block(anchor.number)).hash != anchor.hash
 
     async def _keep(self, settled: int) -> None:
+        if self._next <= settled:
+            self._anchor = await self._contract.client.block(settled)
         while self._next <= settled:
             last = min(self._next + _STEP_BLOCKS - 1, settled)
-            last_hash = (await self._contract.client.block(last)).hash
             self._events += await self._read(self._next, last)
-            self._next, self._last_hash = last + 1, last_hash
+            self._next = last + 1
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         contract = self._contract

@@ -80,11 +80,8 @@ class Keeper:
         self._clock = clock
         self.address = signer.address
         self.metrics = Metrics()
-        self._client = client = ChainClient(
-            *settings.rpc_urls,
-            chain_id=deployment.chain_id,
-            origin=deployment.origin,
-            is_following=True,
+        self._client = client = ChainClient.for_deployment(
+            deployment, *settings.rpc_urls, is_following=True
         )
         self._database = Database(database_url)
         self._transactions = TransactionStore(self._database)

@@ -114,12 +114,8 @@ class Reporter:
         self.transmitter = transmitter.address
         self.schedule = schedule
         self.metrics = Metrics()
-        self._client = ChainClient(
-            *settings.rpc_urls,
-            chain_id=chain_id,
-            origin=deployment.origin,
-            on_switch=self._switched,
-            is_following=True,
+        self._client = ChainClient.for_deployment(
+            deployment, *settings.rpc_urls, on_switch=self._switched, is_following=True
         )
         self._watch = watch = ChainWatch(
             self._client,

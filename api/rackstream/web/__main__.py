@@ -34,12 +34,7 @@ def main() -> int:
 
 def _serve(settings: WebSettings) -> int:
     def create(on_failure: OnFailure) -> FastAPI:
-        client = BatchingClient(
-            *settings.rpc_urls,
-            chain_id=settings.chain_id,
-            origin=deployment.origin,
-            is_following=True,
-        )
+        client = BatchingClient.for_deployment(deployment, *settings.rpc_urls, is_following=True)
         return create_app(
             client,
             deployment,

@@ -153,15 +153,11 @@ async def past_transaction(
     except NodeRefused:
         # geth refuses while it builds its index.
         pass
-    try:
-        whole = await client.request("eth_getBlockByNumber", [hex(block), True])
-    except NodeRefused:
-        whole = None
-    if whole is None:
-        if block > (await client.block()).number:
-            return None
+    if block > (await client.block()).number:
+        return None
+    if (transactions := await client.transactions_in(block)) is None:
         raise HistoryMissing(client.node.host, block)
-    return next((sent for sent in whole["transactions"] if sent["hash"] == tx_hash.lower()), None)
+    return next((sent for sent in transactions if sent["hash"] == tx_hash.lower()), None)
 
 
 def hash_of(code: bytes) -> str:

@@ -113,7 +113,7 @@ async def scheduled(platform: Platform, cluster_id: int, block: At = NEXT_BLOCK)
     spec, from_epoch = await platform.registry.read("scheduledSpec", cluster_id, block=block)
     if not from_epoch:
         return None
-    before = await _spec_at(platform, cluster_id, from_epoch - 1)
+    before = await spec_at(platform, cluster_id, from_epoch - 1)
     return Change(cluster_id, from_epoch, before, _by_field(spec), is_scheduled=True)
 
 
@@ -139,7 +139,7 @@ async def prepare(
     if known:
         before, first = known.before, known.from_epoch
     else:
-        before = await _spec_at(platform, cluster_id, UINT32_MAX)
+        before = await spec_at(platform, cluster_id, UINT32_MAX)
         # The GPUs' root has no influence on the notice.
         count = {} if gpus is None else {"gpuCount": len(gpus)}
         now = await platform.now()
@@ -212,7 +212,7 @@ async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> in
     return 0
 
 
-async def _spec_at(platform: Platform, cluster_id: int, epoch: int) -> Spec:
+async def spec_at(platform: Platform, cluster_id: int, epoch: int) -> Spec:
     return _by_field((await platform.registry.read("specAt", cluster_id, epoch)).spec)
 
 

@@ -145,7 +145,7 @@ async def open_platform(
     folder = await record_folder(connection, chain_id, warn)
     path = deployments.path_of(folder, chain_id)
     deployment = deployments.load(folder, chain_id) if path.exists() else deployments.new(chain_id)
-    client = ChainClient(*connection.urls, chain_id=chain_id, origin=deployment.origin)
+    client = ChainClient.for_deployment(deployment, *connection.urls, say=warn)
     is_own = "://" not in connection.deployments
     platform = Platform(client, deployment, folder if is_own else None, connection.current)
     try:

@@ -1,0 +1,269 @@
+"""Keeps a deployment's old events on disk, so that a machine reads each block from a node once.
+
+Providers answer for as few as 500 blocks a request. So when a reader needs blocks that the cache
+lacks, one request fetches them for all known contracts, and later readers find them on disk.
+
+All commands and services of a user share one SQLite file. It holds only public data, and can be
+deleted at any time. If it cannot be used, events come from the node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from platformdirs import user_cache_path
+
+from rackstream.chain.block_time import SETTLED
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
+from rackstream.chain.views import Log
+from rackstream.errors import ChainError, NodeRefused, Unavailable
+from rackstream.types import Address
+
+if TYPE_CHECKING:
+    from rackstream.chain.client import ChainClient
+
+_ALIGNED_BLOCKS: Final = 256
+"""The cache grows by this many blocks at a time. Younger blocks then fit into one request."""
+
+_PAGE_BLOCKS: Final = 50_000
+"""The most blocks whose events are loaded into memory at once."""
+
+_QUIET_REQUESTS: Final = 20
+_PROGRESS_SECONDS: Final = 5.0
+
+_SCHEMA: Final = """
+PRAGMA journal_mode = WAL;
+PRAGMA synchronous = NORMAL;
+CREATE TABLE IF NOT EXISTS logs (
+    address, topic, block, position, topics, data, block_hash, tx_hash, time,
+    PRIMARY KEY (address, topic, block, position, tx_hash)
+) WITHOUT ROWID;
+-- The ranges of blocks of which `logs` has all events of an address.
+CREATE TABLE IF NOT EXISTS spans (address, first, last, PRIMARY KEY (address, first));
+-- The newest block that the cache may have. Its hash commits to all earlier blocks.
+CREATE TABLE IF NOT EXISTS tip (block, hash);
+"""
+
+
+def path_of(deployment: Deployment) -> Path:
+    origin = deployment.origin.tx_hash[2:18] if deployment.origin else "none"
+    return user_cache_path("rackstream") / f"events-1-{deployment.chain_id}-{origin}.sqlite"
+
+
+def copy(source: Path, target: Path) -> None:
+    """Replace the content of `target`. Both files may be in use. Raises sqlite3.Error."""
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with closing(sqlite3.connect(source)) as old, closing(sqlite3.connect(target)) as new:
+        old.backup(new)
+
+
+class EventCache:
+    """The events of all contracts but the stablecoin, which has too many. `say` shows progress."""
+
+    def __init__(
+        self, client: ChainClient, deployment: Deployment, say: Callable[[str], None]
+    ) -> None:
+        assert deployment.origin is not None
+        self._client = client
+        self._path = path_of(deployment)
+        self._say = say
+        self._stablecoin = deployment.stablecoin
+        self._first_block = min(record.block for record in deployment.contracts.values())
+        self._origin = deployment.origin.address
+        recorded = (record.address for record in deployment.released.values())
+        self._known = {address: None for address in recorded if address != self._stablecoin}
+        self._checked_until = self._kept_until = -1
+        self._is_usable = True
+        self._requests, self._say_at = 0, 0.0
+        self._turn = asyncio.Lock()
+
+    @cached_property
+    def _database(self) -> sqlite3.Connection:
+        self._path.parent.mkdir(parents=True, exist_ok=True)
+        # A notebook runs each of the library's calls in another thread.
+        database = sqlite3.connect(self._path, timeout=10, check_same_thread=False)
+        database.executescript(_SCHEMA)
+        addresses = database.execute("SELECT DISTINCT address FROM spans")
+        self._known |= dict.fromkeys(address for (address,) in addresses)
+        return database
+
+    def close(self) -> None:
+        if (database := vars(self).pop("_database", None)) is not None:
+            database.close()
+
+    async def read(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]:
+        """The events of the first or last of these blocks, and the number of blocks that were read.
+        Raises the errors of `ChainClient.read_logs`."""
+        client, newest = self._client, await self._newest()
+        is_cached = (
+            self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
+        )
+        if is_cached and first <= newest:
+            if is_newest_first and last > newest:
+                first = newest + 1
+            else:
+                try:
+                    if await self._check(newest):
+                        return await self._read(wanted, first, min(last, newest), is_newest_first)
+                except (sqlite3.Error, OSError) as error:
+                    self._give_up(error)
+        return await client.read_logs(wanted, first, last, is_newest_first)
+
+    async def keep_up(self) -> None:
+        """Add the next blocks to a cache that was used before. A service calls this as it runs, so
+        that its next start and the machine's commands have little to read."""
+        newest = await self._newest()
+        if newest <= self._kept_until or not (self._is_usable and self._path.exists()):
+            return
+        try:
+            query = "SELECT max(last) FROM spans WHERE address = ?"
+            (last,) = self._database.execute(query, [self._origin]).fetchone()
+            self._kept_until, self._requests = newest, 0
+            if last is None or last >= newest or self._turn.locked():
+                return
+            with suppress(Unavailable, ChainError):
+                if await self._check(newest):
+                    async with self._turn:
+                        # After a long pause, it catches up by one request each time.
+                        self._kept_until = await self._fetch(
+                            [self._origin], last + 1, newest, False
+                        )
+        except (sqlite3.Error, OSError) as error:
+            self._give_up(error)
+
+    async def _newest(self) -> int:
+        """The newest block to keep. Readers that follow the head never go back that far."""
+        if self._client.newest < 0:
+            await self._client.block()
+        settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
+        return settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS - 1
+
+    def _give_up(self, error: Exception) -> None:
+        self._is_usable = False
+        self._say(f"warning: all past events are read again, because {self._path} failed: {error}")
+
+    async def _check(self, newest: int) -> bool:
+        """Empty the cache if the chain has replaced its blocks. False if the node cannot tell."""
+        if newest <= self._checked_until:
+            return True
+        database, client = self._database, self._client
+        tip = database.execute("SELECT block, hash FROM tip").fetchone()
+        if tip and tip[0] > client.newest:
+            return False
+        try:
+            is_valid = tip is not None and (await client.block(tip[0])).hash == tip[1]
+        except NodeRefused:
+            return False
+        if not is_valid or tip[0] < newest:
+            block = await client.block(newest)
+            with database:
+                # Another process may have started the cache meanwhile. It then reads again.
+                for table in ("tip",) if is_valid else ("tip", "spans", "logs"):
+                    database.execute(f"DELETE FROM {table}")  # noqa: S608
+                database.execute("INSERT INTO tip VALUES (?, ?)", [block.number, block.hash])
+        self._checked_until = newest
+        return True
+
+    async def _read(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]:
+        # Readers that wait for their turn get their events from the same requests.
+        self._known |= dict.fromkeys(wanted.addresses)
+        async with self._turn:
+            while (found := self._load(wanted, first, last, is_newest_first)) is None:
+                await self._fetch(wanted.addresses, first, last, is_newest_first)
+            return found
+
+    def _spans_at(self, block: int) -> dict[Address, tuple[int, int]]:
+        query = "SELECT address, first, last FROM spans WHERE ? BETWEEN first AND last"
+        return {row[0]: row[1:] for row in self._database.execute(query, [block])}
+
+    def _load(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int] | None:
+        """None if the cache lacks the block with which the reading begins."""
+        with self._database as database:
+            database.execute("BEGIN")
+            spans = self._spans_at(last if is_newest_first else first)
+            if not spans.keys() >= set(wanted.addresses):
+                return None
+            starts, ends = zip(*(spans[address] for address in wanted.addresses), strict=True)
+            if is_newest_first:
+                first = max(first, last - _PAGE_BLOCKS + 1, *starts)
+            else:
+                last = min(last, first + _PAGE_BLOCKS - 1, *ends)
+            names = wanted.topics[0] if wanted.topics else None
+            topics = [names] if isinstance(names, bytes) else list(names or ())
+            rows = database.execute(
+                "SELECT address, topics, data, block, block_hash, tx_hash, position, time FROM logs"  # noqa: S608
+                f" WHERE address IN ({_marks(wanted.addresses)}) AND block BETWEEN ? AND ?"
+                + (f" AND topic IN ({_marks(topics)})" if topics else "")
+                + " ORDER BY block, position",
+                [*wanted.addresses, first, last, *topics],
+            )
+            logs = (
+                Log(address, _words(words), data, block, block_hash, tx_hash, index, False, second)
+                for address, words, data, block, block_hash, tx_hash, index, second in rows
+            )
+            return list(filter(wanted.matches, logs)), last - first + 1
+
+    async def _fetch(
+        self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
+    ) -> int:
+        """Read as many of these blocks as one request allows. Returns the last one of them."""
+        kept = self._spans_at(last if is_newest_first else first)
+        others = (address for address in self._known if address not in kept)
+        addresses = list(dict.fromkeys([*needed, *others]))[: max(MAX_ADDRESSES, len(needed))]
+        wanted = LogFilter(addresses, [])
+        logs, count = await self._client.read_logs(wanted, first, last, is_newest_first)
+        first, last = (last - count + 1, last) if is_newest_first else (first, first + count - 1)
+        with self._database as database:
+            database.executemany(
+                "INSERT OR IGNORE INTO logs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, logs)
+            )
+            for address in addresses:
+                touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
+                values = address, last + 1, first - 1
+                spans = database.execute(f"SELECT first, last {touching}", values)
+                starts, ends = zip((first, last), *spans, strict=True)
+                database.execute(f"DELETE {touching}", values)
+                span = address, min(starts), max(ends)
+                database.execute("INSERT INTO spans VALUES (?, ?, ?)", span)
+        self._show_progress(needed[0])
+        return last
+
+    def _show_progress(self, address: Address) -> None:
+        self._requests += 1
+        if self._requests > _QUIET_REQUESTS and (now := time.monotonic()) >= self._say_at:
+            query = "SELECT sum(last - first + 1) FROM spans WHERE address = ?"
+            (kept,) = self._database.execute(query, [address]).fetchone()
+            total = max(self._checked_until - self._first_block + 1, kept)
+            self._say(
+                f"Reading past events: {kept:,} of at most {total:,} blocks. They are kept, also"
+                " if you interrupt this."
+            )
+            self._say_at = now + _PROGRESS_SECONDS
+
+
+def _row(log: Log) -> tuple[object, ...]:
+    topics = b"".join(log.topics)
+    place = log.address, topics[:32], log.block_number, log.index
+    return *place, topics, log.data, log.block_hash, log.tx_hash, log.time
+
+
+def _words(topics: bytes) -> tuple[bytes, ...]:
+    return tuple(topics[start : start + 32] for start in range(0, len(topics), 32))
+
+
+def _marks(values: Sequence[object]) -> str:
+    return ", ".join("?" * len(values))

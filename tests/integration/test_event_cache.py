@@ -1,0 +1,163 @@
+"""The cache of events, on a real node whose requests are counted."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from rackstream.chain import deployments, event_cache, log_reader
+from rackstream.chain.client import ChainClient
+from rackstream.chain.deployments import ContractRecord
+from rackstream.chain.node import LOGS_METHOD
+from rackstream.errors import ChainUnavailable
+from tests.support.own_node import Node
+
+CHAIN_ID, WINDOW = 84_532, 100
+ORACLE, REGISTRY, VEHICLE, COIN = ("0x" + digit * 40 for digit in "1234")
+TOPICS = [bytes([number]) * 32 for number in (1, 2)]
+# Emits an event whose two topics are the words of the calldata.
+EMITTER = "0x6020355f355f5fa200"
+
+
+def emit(node, address, name, field):
+    call = {"from": node.rpc("eth_accounts")[0], "to": address, "data": "0x" + (name + field).hex()}
+    node.rpc("eth_sendTransaction", call)
+
+
+def mine(node, blocks):
+    # In small steps, so that a busy machine answers each in time.
+    for first in range(0, blocks, 20):
+        node.rpc("anvil_mine", hex(min(20, blocks - first)), hex(2))
+
+
+@pytest.fixture(scope="module")
+def node():
+    """About 1,200 blocks, with 60 events of four contracts. The oracle's first is in block 1."""
+    node, draw = Node(), random.Random(1)
+    node.start(CHAIN_ID, 1)
+    for address in (ORACLE, REGISTRY, VEHICLE, COIN):
+        node.rpc("anvil_setCode", address, EMITTER)
+    emit(node, ORACLE, *TOPICS)
+    for _ in range(60):
+        emit(node, draw.choice([ORACLE, REGISTRY, VEHICLE, COIN]), *draw.choices(TOPICS, k=2))
+        mine(node, draw.randrange(40))
+    yield node
+    node.kill()
+
+
+@pytest.fixture
+def deployment(node, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setattr(log_reader, "WINDOW_BLOCKS", WINDOW)
+    addresses = {"MetricsOracle": ORACLE, "ClusterRegistry": REGISTRY, "TestUsd": COIN}
+    contracts = {
+        name: ContractRecord(address, 1, "0x" + "ab" * 32, {}, "0x", "0x")
+        for name, address in addresses.items()
+    }
+    snapshot = node.rpc("evm_snapshot")
+    yield replace(deployments.new(CHAIN_ID), contracts=contracts, stablecoin=COIN)
+    node.rpc("evm_revert", snapshot)
+
+
+@pytest.fixture
+def read(node, deployment):
+    """Reads as a new command does. Returns the events, and the number of requests for events."""
+    said = []
+
+    async def read(*addresses, topics=(), first=1, last=None, is_newest_first=False, **options):
+        cached = ChainClient.for_deployment(deployment, node.url, say=said.append, **options)
+        plain, found = ChainClient(node.url, chain_id=CHAIN_ID), []
+        for client in (cached, plain):
+            try:
+                newest = (await client.block()).number
+                logs = client.past_logs(
+                    addresses=addresses,
+                    topics=topics,
+                    from_block=first,
+                    to_block=last or newest,
+                    is_newest_first=is_newest_first,
+                )
+                found.append([log async for log in logs])
+            finally:
+                await client.close()
+        assert found[0] == found[1]
+        return found[0], cached.node.requests[LOGS_METHOD]
+
+    read.said = said
+    return read
+
+
+async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
+    draw, events = random.Random(2), 0
+    for _ in range(25):
+        first, last = sorted(draw.sample(range(1, 1_150), 2))
+        topics = draw.choice([(), (TOPICS[0],), (TOPICS, TOPICS[1]), (None, TOPICS[0])])
+        addresses = draw.sample([ORACLE, REGISTRY, VEHICLE, COIN], draw.choice((1, 1, 2)))
+        options = {"first": first, "last": last, "is_newest_first": draw.random() < 0.5}
+        events += len((await read(*addresses, topics=topics, **options))[0])
+    assert events > 40
+
+
+async def test_read__after_a_first_reading__asks_only_for_young_blocks(read, node):
+    await read(ORACLE)
+
+    for is_newest_first in (False, True):
+        events, requests = await read(REGISTRY, topics=[TOPICS[0]], is_newest_first=is_newest_first)
+        assert events
+        # Fewer than 384 blocks are young; one request may check that the node has old events.
+        assert requests <= 5
+
+
+async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch):
+    monkeypatch.setattr(event_cache, "_QUIET_REQUESTS", 2)
+    read_logs, calls = ChainClient.read_logs, []
+
+    async def fail_later(client, wanted, first, *others):
+        calls.append(first)
+        if len(calls) == 6:
+            raise ChainUnavailable(client.node.url, "it is down")
+        return await read_logs(client, wanted, first, *others)
+
+    monkeypatch.setattr(ChainClient, "read_logs", fail_later)
+    with pytest.raises(ChainUnavailable):
+        await read(ORACLE)
+    await read(ORACLE)
+
+    assert calls[5] == calls[6] == 5 * WINDOW + 1
+    assert read.said[0].startswith("Reading past events: 300 of at most")
+
+
+async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, node):
+    fork = node.rpc("evm_snapshot")
+    emit(node, REGISTRY, *TOPICS)
+    mine(node, 400)
+    before, _ = await read(REGISTRY)
+    node.rpc("evm_revert", fork)
+    mine(node, 410)
+
+    after, _ = await read(REGISTRY)
+
+    assert after == before[:-1]
+
+
+async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):
+    await read(ORACLE)
+    mine(node, 512)
+    newest = int(node.rpc("eth_blockNumber"), 16)
+    for _ in range(6):
+        await read(ORACLE, first=newest, is_following=True)
+
+    assert (await read(REGISTRY))[1] <= 5
+
+
+async def test_read__damaged_file__warns_and_asks_the_node(read, deployment):
+    path = event_cache.path_of(deployment)
+    path.parent.mkdir()
+    path.write_text("not a database" * 100)
+
+    events, _ = await read(ORACLE)
+
+    assert events
+    assert [text.partition(",")[0] for text in read.said] == [
+        "warning: all past events are read again"
+    ]
