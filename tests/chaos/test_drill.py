@@ -1,7 +1,7 @@
 """An operator's drill: one machine under steady paid requests, through the faults of a year.
 
 After each fault, `status` names it and the machine recovers. The short version has fast blocks and
-replaces only the key of the gas account. RACKSTREAM_DRILL=whole runs all of it.
+replaces only the keys of gas account and keeper. RACKSTREAM_DRILL=whole runs all of it.
 """
 
 from __future__ import annotations
@@ -226,10 +226,14 @@ class Drill:
         (disk / "filler").unlink()
         self.recovers("a full disk")
 
+    def agent_starts(self):
+        return (self.machine.folder / "var/logs/agent.log").read_text().count('"agent started"')
+
     def replace(self, name):
         machine = self.machine
         file = {"api": "session"}.get(name, name)
         old, key = machine.address(file), (machine.folder / "keys/api-key").read_text().strip()
+        agent_starts = self.agent_starts()
         if name in ("api", "owner"):
             with self.settled():
                 said = machine.run(f"rackstream key replace {name}")
@@ -237,6 +241,7 @@ class Drill:
             said = machine.run(f"rackstream key replace {name}")
         assert "ustomers" in said[: said.index("Sign?")]
         self.customer.is_served()
+        assert self.agent_starts() == agent_starts > 0
         if name in ("api", "owner", "gateway"):
             machine.until(lambda: machine.buy(key).status_code == 401, "refusal of the old key")
         if name in ("agent", "reporter", "owner"):
@@ -353,6 +358,8 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
         drill.stuck_node()
         with drill.reorganisation():
             drill.replace("gas")
+        if not IS_WHOLE:
+            drill.replace("keeper")
         drill.no_gas()
         drill.full_disk(disk)
         drill.restore()

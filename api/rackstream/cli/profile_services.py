@@ -1,4 +1,4 @@
-"""Lets `statement` and `audit`, which read the services' variables, use a profile instead."""
+"""Lets `statement`, `audit` and `client`, which read the services' variables, use a profile."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from argparse import ArgumentParser
 
 import click
 
+from rackstream.chain.signer import KeySigner
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.accounts import find_signer
 from rackstream.kit.cli.connection import choose_connection, record_folder
@@ -31,9 +32,14 @@ def apply_profile(service: str, arguments: list[str]) -> list[str]:
         assert connection.chain_id is not None, "a profile has one"
         folder = asyncio.run(record_folder(connection, connection.chain_id, _warn))
         os.environ[f"{prefix}CHAIN_ID"] = str(connection.chain_id)
-        os.environ[f"{prefix}RPC_URL"] = ",".join(connection.urls)
+        urls = connection.urls[:1] if service == "client" else connection.urls
+        os.environ[f"{prefix}RPC_URL"] = ",".join(urls)
         os.environ[f"{prefix}DEPLOYMENTS_DIR"] = str(folder)
         account = connection.account
+        has_key = any(os.environ.get(prefix + name) for name in ("KEY", "KEYSTORE", "API_KEY"))
+        needs_key = service == "client" and not has_key and isinstance(account, str)
+        if needs_key and isinstance(signer := find_signer(str(account)), KeySigner):
+            os.environ[f"{prefix}KEY"] = signer.key.hex()
     has_holder = any(word.startswith("--ho") for word in rest)
     if service == "statement" and isinstance(account, str) and not has_holder:
         rest += ["--holder", find_signer(account).address]

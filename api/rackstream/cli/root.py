@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
@@ -14,7 +15,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from rackstream.cli.spellings import OLD_SPELLINGS
-from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, Group
+from rackstream.kit.cli.nouns import READ_NOTICES, SETTINGS, SHELL_VARIABLES, Group
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Party
@@ -136,13 +137,15 @@ class _Program(click.Command):
         from rackstream.kit.cli.failures import reported
 
         arguments, file = ctx.args, Path("rackstream.toml")
-        if self.name in ("statement", "audit"):
+        uses_chain = arguments[:1] in (["deposit"], ["session"]) or arguments == ["balance"]
+        if self.name in ("statement", "audit") or (self.name == "client" and uses_chain):
             from rackstream.cli.profile_services import apply_profile
 
             with reported():
-                arguments = apply_profile(self.name, arguments)
+                arguments = apply_profile(str(self.name), arguments)
         elif arguments == ["check"] and file.exists() and find_spec("fastapi"):
             with reported():
+                import_module("rackstream.hosting.environment").adopt_environment(ctx, file.parent)
                 import_module("rackstream.hosting.programs").adopt_settings(file, self.name)
         sys.argv = [ctx.command_path, *arguments]
         sys.exit(self._run())
@@ -210,6 +213,7 @@ def rackstream(ctx: click.Context) -> None:
     from rackstream.errors import ConfigurationError
     from rackstream.proxies import exempt_loopback, require_http_proxies, share_authorities
 
+    ctx.meta[SHELL_VARIABLES] = set(os.environ)
     try:
         require_http_proxies()
     except ConfigurationError as error:

@@ -106,8 +106,8 @@ class Gateway:
         self.metrics = Metrics()
         self.recent_answers = RecentAnswers()
         self.fleet = fleet
-        self._client = client = ChainClient(
-            *settings.rpc_urls, chain_id=chain_id, origin=deployment.origin, is_following=True
+        self._client = client = ChainClient.for_deployment(
+            deployment, *settings.rpc_urls, is_following=True
         )
         self._payments = payments = InferencePayments(
             client, deployment.address_of("InferencePayments")

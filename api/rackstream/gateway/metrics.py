@@ -62,6 +62,10 @@ class Metrics(SendingMetrics):
         self.uncollected = self._gauge(
             "rackstream_gateway_uncollected_usd6", "Charges not collected yet, in 10⁻⁶ dollars."
         )
+        self.unpayable = self._gauge(
+            "rackstream_gateway_unpayable_usd6",
+            "The uncollected charges of keys that are revoked, expired or without money.",
+        )
         self.collected = self._counter(
             "rackstream_gateway_collected_usd6_total", "Amount collected, in 10⁻⁶ dollars."
         )

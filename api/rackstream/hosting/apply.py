@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.chain import deployments, roles
+from rackstream.chain.batches import read_together
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
@@ -110,7 +111,9 @@ async def _register(run: Run, config: Config) -> int:
         # The manifest gets its id afterwards; its root does not depend on it.
         without_id = replace(cluster, gpus=None)
         if cluster_id is not None:
-            without_id = replace(without_id, spec=await _first_spec(run, cluster_id))
+            without_id = replace(
+                without_id, spec=await spec_changes.spec_at(platform, cluster_id, 0)
+            )
         await run.send(lambda: plans.register(platform, owner, without_id, owner))
         cluster_id = await _find(run, config)
         assert cluster_id is not None
@@ -132,28 +135,18 @@ async def _find(run: Run, config: Config) -> int | None:
 
     It is found whatever else has changed in the file, so an edit never registers a second one.
     """
-    platform, listed, named = run.platform, config.gpus.cluster_id, None
-    async for event in platform.registry.newest_first(
-        ["ClusterRegistered"], from_block=platform.block_of("ClusterRegistry")
-    ):
-        if event.fields["issuer"] == run.address:
-            cluster_id = int(event.fields["clusterId"])
-            if event.fields["spec"][SPEC_FIELDS.index("gpuSetRoot")] == config.gpus.root:
-                return cluster_id
-            if cluster_id == listed:
-                named = cluster_id
-    # An owner whose key was replaced is the operator, and not the first issuer.
-    return named or (listed if await platform.authority.is_operator(run.address, listed) else None)
-
-
-async def _first_spec(run: Run, cluster_id: int) -> dict[str, bytes | int]:
-    platform = run.platform
-    events = platform.registry.newest_first(
-        ["ClusterRegistered"],
-        from_block=platform.block_of("ClusterRegistry"),
-        first_indexed=cluster_id,
-    )
-    return dict(zip(SPEC_FIELDS, (await anext(events)).fields["spec"], strict=True))
+    platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
+    registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)
+    block = (await platform.client.block()).number
+    issuers = await read_together(platform.client, [(registry, "issuerOf", n) for n in ids], block)
+    own = [cluster_id for cluster_id, issuer in zip(ids, issuers, strict=True) if issuer == owner]
+    # The registrar may have replaced the issuer of the listed cluster.
+    for cluster_id in [*own, listed] if listed in ids else own:
+        first_spec = await spec_changes.spec_at(platform, cluster_id, 0)
+        if first_spec["gpuSetRoot"] == config.gpus.root:
+            return cluster_id
+    # An owner whose key was replaced is the operator, and not the issuer.
+    return listed if listed in own or await platform.authority.is_operator(owner, listed) else None
 
 
 async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:

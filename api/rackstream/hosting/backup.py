@@ -1,7 +1,9 @@
 """`rackstream backup` and `restore`: everything of a machine that cannot be rebuilt, in one file.
 
-A backup is a tar file with a dump of each database, and the member `secrets`: the private keys, the
-small files, and the other members' hashes. Each member is encrypted in parts with AES-GCM, under
+A backup is a tar file with a dump of each database, the cache of past events, and the member
+`secrets`: the private keys, the small files, and the other members' hashes.
+
+Each member is encrypted in parts with AES-GCM, under
 `keys/backup.password`. The hashes show whether a dump's parts are complete and in order.
 
 A restore replaces the databases, and adds the files and keys that are missing. What exists is newer
@@ -14,9 +16,12 @@ import io
 import json
 import os
 import secrets
+import sqlite3
 import tarfile
 import time
+import tomllib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -25,14 +30,14 @@ from typing import IO, Any, Final
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from rackstream.chain import deployments
+from rackstream.chain import deployments, event_cache
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.config_files import read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import price, utc
-from rackstream.hosting import programs, status
+from rackstream.hosting import environment, programs, status
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.keystores import (
@@ -53,6 +58,7 @@ from rackstream.kit.cli.connection import open_platform
 PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
 
 _FORMAT: Final = b"rackstream backup 1"
+_EVENTS: Final = "events"
 _NONCE_BYTES: Final = 12
 _TAG_BYTES: Final = 16
 _PART_BYTES: Final = 2**20
@@ -65,7 +71,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         write_private(password, secrets.token_urlsafe(32) + "\n")
         say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
     files = [
-        *(config.path, config.path.with_name("rackstream.env"), config.manifest, config.fleet),
+        *(config.path, config.path.with_name(environment.FILE), config.manifest, config.fleet),
         *(config.data / REFILLS_FILE, config.keys / API_KEY_FILE),
         *(sale.api_key_file for sale in config.sales if sale.api_key_file),
         deployments.path_of(config.records, config.chain_id),
@@ -100,10 +106,16 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             with postgres.dump(database) as dump:
                 _encrypt(cipher, dump, work / database)
         content["dumps"] = {database: sha256_of(work / database).hex() for database in databases}
+        members = ["secrets", *databases]
+        if _copy_events(_events_file(config), work / "plain"):
+            with (work / "plain").open("rb") as events:
+                _encrypt(cipher, events, work / _EVENTS)
+            content[_EVENTS] = sha256_of(work / _EVENTS).hex()
+            members.append(_EVENTS)
         _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
         with (work / "new.tar").open("wb") as file:
             with tarfile.open(fileobj=file, mode="w") as archive:
-                for member in ("secrets", *databases):
+                for member in members:
                     archive.add(work / member, member)
             file.flush()
             os.fsync(file.fileno())
@@ -124,6 +136,7 @@ async def restore(
     with TemporaryDirectory(dir=folder) as name:
         work = Path(name)
         content = _unpack(source, password, work)
+        _require_same_machine(content, folder, source)
         say(f"The backup is of {utc(content['at'])}. Later receipts and samples are lost.")
         say("No other machine may still run with these keys.")
         ask()
@@ -132,6 +145,8 @@ async def restore(
                 path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
                 write_private(path, text)
         config = read(folder / content["config"])
+        if not _events_file(config).exists():
+            _copy_events(work / _EVENTS, _events_file(config))
         platform = await open_platform(config.connection, "code", say)
         try:
             await platform.client.catch_up()
@@ -146,6 +161,59 @@ async def restore(
         f"Restored. At most {price(bound)} of later charges can no longer be collected. Nobody pays"
         " twice. Next: `rackstream apply`, and `rackstream serve` unless it runs."
     )
+
+
+def prune(folder: Path, keep: int, say: Callable[[str], None]) -> None:
+    """Delete all but the newest `keep` backups that have the default name."""
+    for old in sorted(folder.glob("????-??-??T??????Z.tar"))[:-keep]:
+        old.unlink()
+        say(f"Deleted {old}.")
+
+
+def _events_file(config: Config) -> Path:
+    return event_cache.path_of(deployments.load(config.records, config.chain_id))
+
+
+def _copy_events(source: Path, target: Path) -> bool:
+    """The cache of events only saves time, so a missing or damaged one is left out."""
+    with suppress(sqlite3.Error, OSError):
+        if source.exists():
+            event_cache.copy(source, target)
+            return True
+    return False
+
+
+def _require_same_machine(content: dict[str, Any], folder: Path, source: Path) -> None:
+    """Raise ConfigurationError if the folder belongs to another chain, platform or cluster."""
+    stored = _identity(content["config"], content["files"].get)
+
+    def text_of(name: str) -> str | None:
+        return read_text(folder / name) if (folder / name).is_file() else None
+
+    for name in dict.fromkeys([content["config"], "rackstream.toml"]):
+        for part, here in _identity(name, text_of).items():
+            if stored.get(part, here) != here:
+                raise ConfigurationError(
+                    f"{source} belongs to {part} {stored[part]}, and this folder to {part} {here}."
+                    " Restore it in an empty folder",
+                    value=stored[part],
+                    limit=here,
+                )
+
+
+def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[str, object]:
+    """The chain, platform and cluster of a machine's files, as far as they are readable."""
+    found: dict[str, object] = {}
+    unreadable = suppress(ValueError, KeyError, TypeError)
+    with unreadable:
+        document = tomllib.loads(text_of(config_name) or "")
+        found["chain"] = document["chainId"]
+        with unreadable:
+            record = json.loads(text_of(f"deployments/{found['chain']}.json") or "")
+            found["platform"] = record["contracts"]["Authority"]["address"]
+        manifest = os.path.normpath(document["cluster"]["gpuManifest"])
+        found["cluster"] = json.loads(text_of(manifest) or "")["clusterId"]
+    return found
 
 
 def _cipher(password: Path) -> AESGCM:
@@ -178,7 +246,8 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
         raise ConfigurationError(
             f"{source} is damaged, or {password} is not its password"
         ) from None
-    for database, digest in content["dumps"].items():
+    events = {_EVENTS: content[_EVENTS]} if _EVENTS in content else {}
+    for database, digest in (content["dumps"] | events).items():
         if not (work / database).exists() or sha256_of(work / database).hex() != digest:
             raise ConfigurationError(f"{source} is damaged: the dump of {database} has changed")
         with (work / "plain").open("wb") as file:

@@ -12,11 +12,19 @@ from typing import Any, Final
 
 import click
 
+from rackstream.hosting.environment import adopt_environment
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import SETTINGS, Group, PlainCommand
 from rackstream.kit.cli.options import InputFile, SixDecimals, json_option
 
 _KEYS: Final = ("api", "keeper", "gas", "agent", "reporter", "gateway", "owner")
+
+
+def _with_environment(ctx: click.Context, _: click.Parameter, path: Path) -> Path:
+    if not ctx.resilient_parsing:
+        adopt_environment(ctx, path.parent)
+    return path
+
 
 _yes_option: Final = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
 _file_option: Final = click.option(
@@ -25,6 +33,7 @@ _file_option: Final = click.option(
     type=InputFile(),
     default="rackstream.toml",
     show_default=True,
+    callback=_with_environment,
     help="The set-up. Keys and data are in its folder.",
 )
 
@@ -177,20 +186,31 @@ def status(path: Path, is_json: bool) -> None:
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
-@click.argument("target", type=click.Path(dir_okay=False, path_type=Path), required=False)
+@click.argument("target", type=click.Path(path_type=Path), required=False)
+@click.option(
+    "--keep",
+    type=click.IntRange(1),
+    metavar="COUNT",
+    help="Then delete all but the newest COUNT backups in that folder. Default: delete none.",
+)
 @_file_option
-def backup(target: Path | None, path: Path) -> None:
+def backup(target: Path | None, keep: int | None, path: Path) -> None:
     """Write keys, files and databases to TARGET, also while `serve` runs.
 
-    The default is backups/TIME.tar beside rackstream.toml. Its content is encrypted under
-    keys/backup.password, which the first backup creates.
+    TARGET is a file, or a folder that gets TIME.tar; best one on another disk. The default is the
+    folder backups/ beside rackstream.toml. The content is encrypted under keys/backup.password,
+    which the first backup creates.
     """
     from rackstream.hosting import backup, config
 
     file = config.read(path)
     name = time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
+    if target is None or target.is_dir():
+        target = (target or file.path.with_name("backups")) / name
     with _file_errors():
-        backup.create(file, target or file.path.with_name("backups") / name, click.echo)
+        backup.create(file, target, click.echo)
+        if keep is not None:
+            backup.prune(target.parent, keep, click.echo)
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
@@ -203,11 +223,13 @@ def restore(source: Path, password_file: Path, yes: bool) -> None:
     """Restore the backup SOURCE into this folder, and say how much can be lost.
 
     It replaces the databases, and adds the keys and files that are missing. If `serve` runs, its
-    services stop meanwhile.
+    services stop meanwhile. It refuses a folder of another chain, platform or cluster.
     """
     import asyncio
 
     from rackstream.hosting import backup
+
+    adopt_environment(click.get_current_context(), Path.cwd())
 
     def ask() -> bool:
         return yes or click.confirm("Restore?", abort=True, err=True)

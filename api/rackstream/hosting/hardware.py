@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -12,6 +13,7 @@ from rackstream.agent.gpu_manifest import listed_by
 from rackstream.agent.sources.amd import parse_amd
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter
+from rackstream.agent.sources.live import Readings
 from rackstream.agent.sources.nvml import NvmlMeter
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import ConfigurationError
@@ -45,8 +47,14 @@ async def find(dcgm_url: str | None, amd_url: str | None) -> Hardware:
     """The GPUs of exporters, or else of this machine. Raises SourceUnavailable, or
     ConfigurationError."""
     if dcgm_url is not None:
-        uuids = await listed_by(ExporterMeter(dcgm_url.split(","), parse_dcgm))
-        found = Hardware(uuids, {"source": "dcgm", "dcgmUrl": dcgm_url})
+        models: list[str] = []
+
+        def parse(text: str) -> Readings:
+            models.extend(re.findall(r'[{,]modelName="([^"]+)"', text))
+            return parse_dcgm(text)
+
+        uuids = await listed_by(ExporterMeter(dcgm_url.split(","), parse))
+        found = Hardware(uuids, {"source": "dcgm", "dcgmUrl": dcgm_url}, next(iter(models), None))
     elif amd_url is not None:
         uuids = await listed_by(ExporterMeter(amd_url.split(","), parse_amd))
         found = Hardware(uuids, {"source": "amd", "amdUrl": amd_url})

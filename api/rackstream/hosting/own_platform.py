@@ -103,13 +103,16 @@ async def make_api_key(run: Run, config: Config) -> None:
     platform, owner, path = run.platform, run.address, config.keys / API_KEY_FILE
     contract = platform.get(InferencePayments)
     key, gateway = ensure_key(config.keys, "session"), ensure_key(config.keys, "gateway")
-    if await is_revoked(platform, owner, key):
+    channel = await contract.channel(owner, key, gateway)
+    # A revocation lowers the limit to the amount that was collected or is locked.
+    is_open = channel.limit_usd6 > channel.collected_usd6 + channel.locked_usd6
+    if not is_open and await is_revoked(platform, owner, key):
         run.warn(
             f"warning: you revoked the API key in {config.keys}, and it stays revoked. For a new"
             " one, run `rackstream key replace api`"
         )
         return
-    if not (await contract.channel(owner, key, gateway)).expires_at:
+    if not channel.expires_at:
         if not (await contract.account(owner)).balance_usd6:
             await have_dollars(run, _TRIAL_USD6)
             await run.send(await payments.deposit(platform, owner, _TRIAL_USD6), again=True)

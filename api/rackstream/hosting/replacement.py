@@ -75,6 +75,7 @@ _FOLLOWERS: Final = {"gateway": ("session",), "owner": ("session", "reporter")}
 _RESTARTING: Final = ("keeper", "reporter", "gateway", "owner")
 
 _COLLECTING_SECONDS: Final = 120
+_CHANNELS_CHECKED: Final = 200
 _TRANSFER_GAS: Final = 100_000
 """Left behind, so that the transfer of all other coins can be paid for."""
 
@@ -95,7 +96,7 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
         raise ConfigurationError("the owner is an account of yours: name the new one with --to")
     run.warn(_TERMS[name])
     if name == "gateway":
-        due = price(await _collect(config, 0))
+        due = price(await _collect(run, config, 0))
         run.warn(f"Sales stop first, and {due} are collected. What cannot be collected is lost.")
     if run.mode.dry_run:
         return
@@ -105,7 +106,7 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
     if name == "owner" and to is None:
         await _require_fit(run, config, ensure_key(config.keys, f"owner{NEXT}"))
     with paused(config) if name in _RESTARTING else nullcontext():
-        if name == "gateway" and (lost := await _collect(config, _COLLECTING_SECONDS)):
+        if name == "gateway" and (lost := await _collect(run, config, _COLLECTING_SECONDS)):
             run.warn(f"warning: {price(lost)} could not be collected")
         for key in (*_FOLLOWERS.get(name, ()), name):
             if key in known - {"owner"}:
@@ -198,8 +199,8 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     retire(config.keys, "owner")
 
 
-async def _collect(config: Config, seconds: int) -> int:
-    """Let the gateway collect all that it can, without selling. Returns what is still due."""
+async def _collect(run: Run, config: Config, seconds: int) -> int:
+    """Let the gateway collect all that it can, without selling. Returns the amount still due."""
     with programs.postgres_of(config).running() as postgres:
         url = programs.setting_of(config, "gateway", "database_url") or postgres.url("gateway")
         database, gateway = Database(url), programs.program_of(config, "gateway", url)
@@ -209,12 +210,25 @@ async def _collect(config: Config, seconds: int) -> int:
         try:
             await database.migrate()
             store = CollectionStore(database)
-            if seconds and await store.due_usd6():
+            if seconds and await _can_collect(run, config, store):
                 gateway.launch()
-            for _ in range(seconds):
-                if gateway.is_alive() and await store.due_usd6():
+                for _ in range(seconds):
+                    if not (gateway.is_alive() and await _can_collect(run, config, store)):
+                        break
                     await asyncio.sleep(1)
             return await store.due_usd6()
         finally:
             gateway.stop()
             await database.close()
+
+
+async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool:
+    """Whether a batch is open, or a payer still covers a charge. Revoked keys cover none."""
+    if await store.open() is not None:
+        return True
+    payments, keystore = run.platform.get(InferencePayments), keystore_of(config.keys, "gateway")
+    dues, _ = await store.due(_CHANNELS_CHECKED)
+    for payer, key in {(due.payer, due.key) for due in dues} if keystore.exists() else ():
+        if await payments.collectable_usd6(payer, key, address_in(keystore)):
+            return True
+    return False

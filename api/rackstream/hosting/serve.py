@@ -12,7 +12,6 @@ import fcntl
 import getpass
 import json
 import os
-import re
 import shlex
 import shutil
 import sys
@@ -27,11 +26,12 @@ from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
-from rackstream.hosting import gas, keystores, programs, status, successors
+from rackstream.hosting import environment, gas, keystores, programs, status, successors
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.processes import (
+    Program,
     Supervisor,
     is_answering,
     require_free,
@@ -47,22 +47,26 @@ _STATUS_SECONDS: Final = 10.0
 _CHAIN_SECONDS: Final = 120.0
 _MAX_LOG_BYTES: Final = 10 * 10**6
 
-_ENVIRONMENT: Final = re.compile(
-    r"(?i)PATH|RACKSTREAM_\w+|\w+_proxy|SSL_CERT_\w+|AWS_\w+|\w+_CA_BUNDLE"
-)
-"""The variables that services need."""
-
 
 def serve(config: Config, say: Say) -> None:
     """Run until a signal raises KeyboardInterrupt. Raises ProcessFailure if a service does not
     start or keeps dying."""
-    with stopped_by_signals():
+    # The agent has its own supervisor: a pause of the other services must not count as downtime.
+    with stopped_by_signals(), Supervisor(say) as measuring:
+        agents: dict[object, Program] = {}
         while True:
             _require_applied(config)
             with _locked(config, "serve.lock", waits=False):
+                if (set_up := _agent_set_up(config)) not in agents:
+                    measuring.release(list(agents.values()))
+                    agents.clear()
                 with Supervisor(say) as supervisor:
-                    _start(config, supervisor, say)
-                    due = run_stopped_by_signals(_look_after(config, supervisor, say))
+                    _start(config, supervisor, say, has_agent=bool(agents))
+                    if "agent" in config.services and not agents:
+                        agents[set_up] = programs.program_of(config, "agent", None)
+                        measuring.start_together([agents[set_up]])
+                    watching = _look_after(config, [supervisor, measuring], say)
+                    due = run_stopped_by_signals(watching)
                 for name in due:
                     keystores.retire(config.keys, name)
                     say(f"The {name} uses its new key from now on.")
@@ -70,9 +74,16 @@ def serve(config: Config, say: Say) -> None:
                 config = read(config.path)
 
 
+def _agent_set_up(config: Config) -> tuple[object, ...]:
+    """The agent restarts when one of these changes."""
+    files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
+    settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
+    return repr(settings), *(file.exists() and file.read_bytes() for file in files)
+
+
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Have `serve` stop its services during the block. It then reads the folder again."""
+    """Have `serve` stop all services but the agent during the block. It then reads the folder."""
     with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
         yield
 
@@ -93,10 +104,8 @@ def systemd_unit(config: Config) -> str:
     services in order. The shell's variables can be secret, so they go into a private file."""
     words = [sys.executable, "-m", "rackstream", "serve", "--file", str(config.path)]
     command = " ".join(json.dumps(word, ensure_ascii=False) for word in words)
-    if not (file := config.path.with_name("rackstream.env")).exists():
-        needed = sorted(filter(_ENVIRONMENT.fullmatch, os.environ))
-        lines = (f"{name}={json.dumps(os.environ[name], ensure_ascii=False)}\n" for name in needed)
-        keystores.write_private(file, "".join(lines))
+    if not (file := config.path.with_name(environment.FILE)).exists():
+        keystores.write_private(file, environment.describe_environment())
     return f"""\
 [Unit]
 Description=Rackstream
@@ -123,9 +132,10 @@ def _require_applied(config: Config) -> None:
             raise ConfigurationError(f"there is no {path} yet: run `rackstream apply` first")
 
 
-def _start(config: Config, supervisor: Supervisor, say: Say) -> None:
+def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool) -> None:
+    """Start all services but the agent."""
     urls, local = programs.urls_of(config), programs.embedded(config)
-    for name in urls:
+    for name in urls.keys() - {"agent"} if has_agent else urls:
         host, port = (programs.setting_of(config, name, one) for one in ("host", "port"))
         if ":" not in host:
             remedy = f"stop it, or change port in [{name}] of {config.path.name}"
@@ -150,6 +160,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say) -> None:
         [
             programs.program_of(config, name, postgres.url(name) if name in local else None)
             for name in config.services
+            if name != "agent"
         ]
     )
     for name in config.services:
@@ -157,7 +168,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say) -> None:
     say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
 
 
-async def _look_after(config: Config, supervisor: Supervisor, say: Say) -> list[str]:
+async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
     """Run until the services must stop. Returns the names of the keys whose successors are due."""
     platform, has_changed = status.platform_of(config), asyncio.Event()
     remedies: dict[str, set[str]] = {}
@@ -196,7 +207,7 @@ async def _look_after(config: Config, supervisor: Supervisor, say: Say) -> list[
             with suppress(TimeoutError):
                 await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
 
-    watching = [watch_chain(), watch_machine(), _watch(config, supervisor, say)]
+    watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
     tasks = [asyncio.ensure_future(one) for one in watching]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -216,18 +227,19 @@ def _rotate_logs(config: Config) -> None:
             os.truncate(log, 0)
 
 
-async def _watch(config: Config, supervisor: Supervisor, say: Say) -> None:
+async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> None:
     """Return when a command asks for a pause. Reporter and gateway see a new cluster only once its
     blocks are confirmed."""
     urls = programs.urls_of(config)
     submitted, is_starting, refusal = None, "gateway" in urls, ""
     while True:
-        supervisor.check()
+        for supervisor in supervisors:
+            supervisor.check()
         try:
             with _locked(config, "pause.lock", waits=False):
                 pass
         except ConfigurationError:
-            say("The services stop until another command has finished.")
+            say("All services but the agent stop until another command has finished.")
             return
         if "reporter" in urls and submitted != (version := config.manifest.stat().st_mtime_ns):
             try:

@@ -8,7 +8,9 @@ from __future__ import annotations
 import asyncio
 import math
 import shutil
+import sys
 import time
+from functools import partial
 from typing import Final
 
 import httpx
@@ -23,7 +25,7 @@ from rackstream.errors import RackstreamError
 from rackstream.features.income.check import describe_check
 from rackstream.features.income.reader import newest_block
 from rackstream.features.notices.reader import NoticeReader
-from rackstream.formatting import SECONDS_A_DAY, coins, price, utc
+from rackstream.formatting import SECONDS_A_DAY, coins, percent, price, utc
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
 from rackstream.hosting.keystores import keystore_of
@@ -54,10 +56,9 @@ _REMEDIES: Final = {
 def platform_of(config: Config) -> Platform:
     """The deployment, through a client that refuses an old head. The caller closes that."""
     record = deployments.load(config.records, config.chain_id)
-    urls, origin = config.connection.urls, record.origin
-    return Platform(
-        ChainClient(*urls, chain_id=config.chain_id, origin=origin, is_following=True), record
-    )
+    say = partial(print, file=sys.stderr)
+    client = ChainClient.for_deployment(record, *config.connection.urls, say=say, is_following=True)
+    return Platform(client, record)
 
 
 async def examine(config: Config) -> list[Finding]:
@@ -110,7 +111,10 @@ async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: boo
     ]
     for one in samples:
         if one.name == "rackstream_gateway_uncollected_usd6":
-            findings.append(good("sales", f"{price(int(one.value))} are not collected yet"))
+            lost = int(sum(other.value for other in samples if "_unpayable_" in other.name))
+            text = f"{price(max(int(one.value) - lost, 0))} are not collected yet"
+            lost_text = f"; {price(lost)} are owed by keys that cannot pay" if lost else ""
+            findings.append(good("sales", text + lost_text))
         elif one.name == "rackstream_gateway_server_up":
             server, down = f"the server at {one.labels['host']}", _REMEDIES["servers"]
             findings.append(
@@ -147,7 +151,11 @@ async def of_chain(config: Config, platform: Platform) -> list[Finding]:
         if epoch and head.time > epoch_end(epoch) + _REPORT_SECONDS:
             module = "oracle" if "reporter" in config.services else "agent"
             report = bad("report", f"is late: only {text}", f"`rackstream {module} check`")
-        return [good("node", age), report, await _gas_account(config, client)]
+        meters = await platform.oracle.reading(config.gpus.cluster_id)
+        available = percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds)
+        uptime = good("uptime", f"{available} of the GPU time was available since going live")
+        measured = [uptime] if meters.contracted_gpu_seconds else []
+        return [good("node", age), report, *measured, await _gas_account(config, client)]
     except (RackstreamError, OSError) as error:
         return [bad("node", str(error), _REMEDIES["chain"])]
 

@@ -76,6 +76,7 @@ def test_serve__balance_collected_by_another_gateway__reports_the_loss(patient, 
     assert patient.collected(customer) >= before
     # Other customers of this gateway may have debts too.
     until(lambda: patient.gateway.figure("uncollected_usd6") >= lost, "a debt told")
+    until(lambda: patient.gateway.figure("unpayable_usd6") >= lost, "a debt that cannot be paid")
     assert debt(customer) == lost
     until(
         lambda: any(

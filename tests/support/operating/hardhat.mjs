@@ -1,11 +1,11 @@
-// Hardhat as an OP chain with the id of Base Sepolia: `node hardhat.mjs PORT FOLDER`.
+// Hardhat with the id of Base Sepolia: `node hardhat.mjs PORT FOLDER CHAIN_TYPE`.
 // It is used as a library. Telemetry and the check for updates belong to its command line.
 import { createHardhatRuntimeEnvironment } from "hardhat/hre";
 
-const [port, folder] = process.argv.slice(2);
+const [port, folder, chainType] = process.argv.slice(2);
 const chain = {
   type: "edr-simulated",
-  chainType: "op",
+  chainType,
   chainId: 84532,
   accounts: [],
   mining: { auto: false, interval: 2000 },

@@ -31,19 +31,19 @@ _YES = "y\n" * 9
 
 class Machine(ExitStack):
     """Hardhat, a provider in front of it, a model server, and the operator's `folder`. If it
-    `forks`, commands save their imports."""
+    `forks`, commands save their imports. Only the `chain_type` "l1" can mine a month at once."""
 
-    def __init__(self, root: Path, *, forks: bool = False) -> None:
+    def __init__(self, root: Path, *, forks: bool = False, chain_type: str = "op") -> None:
         super().__init__()
         self.root, self.folder = root, root / "rack"
         self.folder.mkdir(parents=True)
         self.forks, self.python = forks, sys.executable
-        self.seconds_ahead = 0
+        self.seconds_ahead, self._chain_type = 0, chain_type
         self.serve: Program | None = None
 
     def __enter__(self) -> Machine:
         (port,) = standing_ports(1)
-        command = ["node", str(HERE / "hardhat.mjs"), str(port), str(self.root)]
+        command = ["node", str(HERE / "hardhat.mjs"), str(port), str(self.root), self._chain_type]
         quiet = service_environment(HARDHAT_DISABLE_TELEMETRY="true", HOME=str(self.root))
         log = self.root / "hardhat.log"
         hardhat = Program("hardhat", command, quiet, log, lambda: is_listening(port))
@@ -60,6 +60,7 @@ class Machine(ExitStack):
         self.environment = service_environment(
             HOME=str(self.root),
             XDG_CONFIG_HOME=str(self.root),
+            XDG_CACHE_HOME=str(self.root / "cache"),
             SSL_CERT_FILE=str(self.provider.ca),
             TEST_CLOCK=str(self.root / "clock"),
             PYTHONPATH=os.pathsep.join(map(str, (HERE, HERE.parents[2] / "api"))),

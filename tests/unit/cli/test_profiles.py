@@ -1,6 +1,7 @@
 """Profiles, and how a command chooses its chain."""
 
 import json
+import os
 import shlex
 import stat
 import subprocess
@@ -58,6 +59,19 @@ def test_statement__profile_in_use__reads_its_chain_and_account(record, holder):
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
     assert f"{holder.address} never had shares or income here" in done.stderr
+
+
+def test_client_deposit__profile_in_use__pays_from_its_account(record, holder, keeper):
+    node = chain.provider.http_uri
+    profiles.add("mine", profiles.Profile(node, 31337, str(record.directory), "TEST::11"))
+    assert run(f"dev mint --to {holder.address} --dollars 5 --account TEST::0 --yes").exit_code == 0
+    command = [sys.executable, "-m", "rackstream", "client", "deposit", "5"]
+    environment = {**os.environ, "RACKSTREAM_CLIENT_GATEWAY": keeper.address}
+
+    done = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
+
+    assert done.returncode == 0, done.stderr
+    assert record.system().payments.account(holder).balanceUsd6 == 5 * 10**6
 
 
 def test_profile__node_of_another_chain__is_refused(record):

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import re
 import shutil
 import tarfile
@@ -82,6 +83,51 @@ def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_p
     assert "matches rackstream.toml" in run("apply --yes").output
     assert ensure_key(new / "keys", "keeper") != old
     assert ensure_key(new / "keys", "reporter") == reporter
+
+
+@pytest.mark.parametrize(
+    ("name", "pattern", "other", "words"),
+    [
+        ("rackstream.toml", r"chainId = \d+", "chainId = 8453", "this folder to chain 8453"),
+        ("gpus.json", r'"clusterId": ?1', '"clusterId": 2', "this folder to cluster 2"),
+        ("deployments/31337.json", r'"address": "0x..', '"address": "0x00', "folder to platform"),
+    ],
+)
+def test_restore__folder_of_another_machine__changes_nothing(file, name, pattern, other, words):
+    assert run("backup old.tar").exit_code == 0
+    path = file.path.parent / name
+    path.write_text(re.sub(pattern, other, path.read_text()))
+    (file.keys / "keeper.json").unlink()
+
+    done = run("restore old.tar --yes")
+
+    assert (done.exit_code, words in done.output) == (1, True), done.output
+    assert not (file.keys / "keeper.json").exists()
+    assert not list(file.data.glob("postgres-before-*"))
+
+
+def test_backup__keep__deletes_only_older_backups_with_the_default_name(file, tmp_path):
+    (disk := tmp_path / "disk").mkdir()
+    for name in ("2020-01-01T000000Z.tar", "2021-01-01T000000Z.tar", "mine.tar"):
+        (disk / name).touch()
+
+    assert "Deleted" not in run("backup disk").output
+    assert len(list(disk.iterdir())) == 4
+    assert "2020-01-01" in run("backup disk --keep 2").output
+
+    assert len(list(disk.glob("????-*.tar"))) == 2
+    assert (disk / "mine.tar").exists()
+
+
+def test_status__from_cron__has_the_variables_of_the_folder(file, monkeypatch):
+    monkeypatch.setattr(os, "environ", {**os.environ, "RACKSTREAM_WEB_PORT": "1"})
+    variables = 'RACKSTREAM_KEEPER_PORT="2"\nRACKSTREAM_WEB_PORT="3"\n'
+    file.path.with_name("rackstream.env").write_text(variables)
+
+    said = run("status").output
+
+    assert re.search(r"keeper.*:2\b", said)
+    assert re.search(r"web.*:1\b", said)
 
 
 def test_backup__large_database__is_encrypted_and_comes_back_whole(file, tmp_path):

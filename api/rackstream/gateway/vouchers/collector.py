@@ -149,6 +149,7 @@ class Collector:
         self._risk_check_at = 0.0
         # When to try channels again that could not pay, by the event loop's clock.
         self._retry_at: dict[tuple[Address, Address], float] = {}
+        self._unpayable: set[tuple[Address, Address]] = set()
 
     async def run(self) -> None:
         """Collect until cancelled."""
@@ -222,6 +223,9 @@ class Collector:
     async def _form(self) -> Collection | None:
         self._is_batch_rejected = False
         dues, leaves = await self.store.due(_CANDIDATES)
+        self._unpayable &= {(due.payer, due.key) for due in dues}
+        unpayable = (due for due in dues if (due.payer, due.key) in self._unpayable)
+        self.metrics.unpayable.set(_due_usd6(unpayable))
         self.metrics.uncollected.set(_due_usd6(dues))
         owing = self._owing(dues)
         await self._check_risk(owing)
@@ -350,7 +354,10 @@ class Collector:
                     due = _due_usd6(owing[one])
                     _log.warning("channel cannot pay", payer=payer, key=key, due_usd6=due)
                     self._retry_later(one)
+                    if not wanted:
+                        self._unpayable.add(one)
                 elif len(works | wanted) <= MAX_WORKS:
+                    self._unpayable.discard(one)
                     works |= wanted
                     found[one] = bill
                 if len(found) == self._max_channels:

@@ -30,6 +30,9 @@ Action = Callable[..., Awaitable[None]]
 READ_NOTICES: Final = "rackstream.read_notices"
 """The key in a context's `meta` for the connection's `read_notices`. Its `obj` belongs to ape."""
 
+SHELL_VARIABLES: Final = "rackstream.shell_variables"
+"""The key in `meta` for the names of the variables that were set when the command began."""
+
 SETTINGS: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 

@@ -130,19 +130,18 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
             continue
         try:
             await client.patiently(reader.require_history)
-            await client.patiently(
+            _, window = await client.patiently(
                 partial(reader.read, wanted, recent, newest, is_newest_first=True)
             )
         except RackstreamError as error:
             missing.append(error.message)
             continue
         is_one_complete = True
-        window = reader.window.blocks
         text = (
             f"{node.host} has all events since the deployment and returns those of up to"
             f" {window:,} blocks per request"
         )
-        if window >= _FEW_BLOCKS:
+        if window >= min(_FEW_BLOCKS, newest - recent + 1):
             yield good("events", text)
         else:
             requests = -(-(newest - origin.block + 1) // window)

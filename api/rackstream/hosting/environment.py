@@ -1,0 +1,43 @@
+"""`rackstream.env`: the variables of a machine, such as its proxy and CA.
+
+`serve --systemd` writes it. The unit reads it, and so does each command of the folder, so that cron
+needs no variables of its own.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+from pathlib import Path
+from typing import Final
+
+import click
+
+from rackstream.kit.cli.nouns import SHELL_VARIABLES
+
+FILE: Final = "rackstream.env"
+
+_NEEDED: Final = re.compile(r"(?i)PATH|RACKSTREAM_\w+|\w+_proxy|SSL_CERT_\w+|AWS_\w+|\w+_CA_BUNDLE")
+
+
+def describe_environment() -> str:
+    """The file's content for the variables of this process that the services need."""
+    names = sorted(filter(_NEEDED.fullmatch, os.environ))
+    return "".join(f"{name}={json.dumps(os.environ[name], ensure_ascii=False)}\n" for name in names)
+
+
+def adopt_environment(ctx: click.Context, folder: Path) -> None:
+    """Set the file's variables, except those that the user's shell has set."""
+    try:
+        words = shlex.split((folder / FILE).read_text(encoding="utf-8"), comments=True)
+    except FileNotFoundError:
+        return
+    except (OSError, ValueError) as error:
+        click.echo(f"warning: {folder / FILE} is not read: {error}", err=True)
+        return
+    own = ctx.meta.get(SHELL_VARIABLES, set(os.environ))
+    for name, equals, value in (word.partition("=") for word in words):
+        if name and equals and name not in own:
+            os.environ[name] = value

@@ -1,0 +1,63 @@
+"""The requests of an operator and an investor on a new chain, and after a month of two-second
+blocks. The provider answers for 500 blocks a request."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+
+from tests.support.operating.machine import APPLY, Machine
+
+MONTH_BLOCKS = int(os.environ.get("RACKSTREAM_BENCH_BLOCKS", 30 * 43_200))
+SERVICES = ("reporter", "gateway", "keeper", "web")
+SECONDS_AFTER_START = 20
+
+
+def measure(machine: Machine, name: str) -> dict[str, int]:
+    counts, found = machine.provider.counts, {}
+
+    def count(step: str, run) -> None:
+        before = counts.copy()
+        run()
+        found[step] = (counts - before).total()
+        print(f"{name}, {step}: {found[step]}  {dict(counts - before)}", flush=True)
+
+    def start() -> None:
+        machine.start()
+        machine.until(lambda: machine.is_ready(*SERVICES), "readiness", 3_600, pause=3)
+        time.sleep(SECONDS_AFTER_START)
+        machine.stop()
+
+    count("apply", lambda: machine.run(APPLY))
+    count("first portfolio view", lambda: machine.run("rackstream portfolio view"))
+    count("second portfolio view", lambda: machine.run("rackstream portfolio view"))
+    count("first start", start)
+    count("restart", start)
+    backup = machine.root / f"{name}.tar"
+    machine.run(f"rackstream backup {backup}")
+    # As on another machine.
+    password, machine.folder = machine.folder / "keys/backup.password", machine.root / name
+    machine.folder.mkdir()
+    shutil.rmtree(machine.root / "cache", ignore_errors=True)
+    count("restore", lambda: machine.run(f"rackstream restore {backup} --password-file {password}"))
+    return found
+
+
+def test_requests__after_a_month__are_at_most_twice_those_on_a_new_chain(tmp_path):
+    with Machine(tmp_path, chain_type="l1") as machine:
+        machine.init()
+        machine.rpc("evm_setAutomine", True)
+        machine.run(APPLY)
+        machine.rpc("evm_setAutomine", False)
+        machine.pass_time(2 * machine.head())
+        new = measure(machine, "new")
+        # The blocks are two seconds apart only at the end, so that no reports are missing.
+        machine.rpc("hardhat_mine", hex(MONTH_BLOCKS - 1_000), hex(0))
+        machine.rpc("hardhat_mine", hex(1_000), hex(2))
+        newest = machine.rpc("eth_getBlockByNumber", "latest", False)
+        machine.pass_time(int(newest["timestamp"], 16) + 2 - machine.now())
+        old = measure(machine, "old")
+
+    repeated = ("apply", "second portfolio view", "restart", "restore")
+    assert {step: (new[step], old[step]) for step in repeated if old[step] > 2 * new[step]} == {}
