@@ -15,6 +15,7 @@ from unittest.mock import patch
 import click
 
 from rackstream import settings
+from rackstream.admissions.app import create_app as create_admissions
 from rackstream.cli.root import COMMANDS, HELP, rackstream
 from rackstream.cli.spellings import OLD_SPELLINGS
 from rackstream.gateway.app import create_app as create_gateway
@@ -165,6 +166,7 @@ def rest_documents() -> Mapping[str, dict[str, Any]]:
     """Each service's OpenAPI document. The applications are created, not run."""
     idle: Any = SimpleNamespace(run=None, facilitator=None, membership=None)
     return {
+        "admissions": create_admissions(idle, print, "").openapi(),
         "gateway": create_gateway(idle, print, 0).openapi(),
         "keeper": create_keeper(idle, print).openapi(),
         "reporter": create_reporter(idle, print).openapi(),

@@ -42,6 +42,7 @@ PARTS = {
     "dask": ("api/rackstream/audit/dask_executor.py",),
     "mcp": ("api/rackstream/mcp/**/*.py",),
     "server": (
+        "api/rackstream/admissions/**/*.py",
         "api/rackstream/gateway/**/*.py",
         "api/rackstream/hosting/**/*.py",
         "api/rackstream/ngram/**/*.py",

@@ -76,6 +76,7 @@ MAY_IMPORT = {
     "oracle": {"features", "service", "audit", "archive", "store", "chain", "keys", *DOMAIN},
     "gateway": {"features", "service", "audit", "store", "chain", *DOMAIN},
     "keeper": {"features", "kit", "service", "store", "chain", *DOMAIN},
+    "admissions": {"features", "service", "store", "chain", *DOMAIN},
     "web": {"features", "kit", "index", "service", "audit", "statement", "chain", "keys", *DOMAIN},
     "hosting": {
         "features", "kit", "agent", "settings", "service", "chain", "store", "recordings", "keys",
@@ -128,7 +129,16 @@ PACKAGES = {
     "sqlalchemy": ("store", "dev/localnet/postgres"),
     "alembic": ("store",),
     "psycopg": ("store", "hosting/postgres", "dev/localnet/postgres"),
-    "fastapi": ("service/web", "oracle", "gateway", "keeper", "web", "kit/web", "features"),
+    "fastapi": (
+        "service/web",
+        "oracle",
+        "gateway",
+        "keeper",
+        "admissions",
+        "web",
+        "kit/web",
+        "features",
+    ),
     "starlette": ("service/web", "ngram", "gateway", "web", "kit/web", "features"),
     "uvicorn": ("service/web", "ngram"),
     "jinja2": ("web", "kit/web"),
@@ -145,6 +155,7 @@ ENTRY_POINTS = {f"{room}/__main__" for room in SERVICES}
 """They alone load the settings."""
 
 CONFIGURED = {
+    "admissions/service",
     "agent/preflight", "gateway/gateway", "gateway/preflight/checks", "keeper/finders",
     "keeper/keeper", "oracle/preflight", "oracle/reporter", "oracle/worker",
     "service/preflight/chain", "service/preflight/host",

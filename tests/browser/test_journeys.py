@@ -186,6 +186,6 @@ async def test_buy__not_admitted__links_to_the_kyc_provider(open_page, place):
     await page.fill("#buy-amount", "3040")
     await page.press("#buy-amount", "Enter")
 
-    link = page.locator("#buy").get_by_role("link", name="Get admitted")
-    await expect(link).to_have_attribute("href", KYC_URL)
+    await follow(page.locator("#buy").get_by_role("link", name="Get ready"))
+    await expect(page.get_by_role("link", name="Get admitted")).to_have_attribute("href", KYC_URL)
     await expect(page.locator(".account")).to_contain_text("$50,000.00, not admitted")

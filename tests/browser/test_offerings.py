@@ -122,7 +122,7 @@ async def test_subscribe__not_admitted__is_refused_before_signing(
     await page.fill("#shares", "1")
     await page.press("#shares", "Enter")
 
-    await expect(page.locator("#subscribe .note")).to_contain_text("not admitted as an investor")
+    await expect(page.locator("#admission")).to_contain_text("takes no applications here")
     assert not wallet.sent()
 
 

@@ -51,7 +51,7 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
 
     wallet.accounts = [ada.address]
     await page.get_by_label("11.00%").check()
-    await _submit(page, "borrow", "Ask your KYC provider", dollars="7500")
+    await _submit(page, "borrow", "ask your KYC provider", dollars="7500")
     await asyncio.to_thread(admit_wallet, place)
     await _submit(page, "borrow", "$7,500.00 were paid out")
 

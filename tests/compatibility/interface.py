@@ -84,7 +84,7 @@ DOCUMENTED_IMPORTS = {
 
 SERVICES = (
     *("access", "agent", "audit", "client", "gateway", "keeper", "mcp", "ngram", "oracle"),
-    *("statement", "web"),
+    *("admissions", "statement", "web"),
 )
 """Commands `rackstream NAME` that parse their arguments with argparse."""
 

@@ -126,7 +126,7 @@ def test_install__without_extras_on_the_newest_python__serves_an_investor(
 @pytest.mark.parametrize("python", other_pythons(), ids=lambda path: Path(path).name)
 def test_install__other_supported_python__imports_every_service(wheel, place, python):
     services = installed(place(python), wheel, extras="[server,mcp,archive,dask]", python=python)
-    names = "agent audit client gateway keeper ngram oracle statement web"
+    names = "admissions agent audit client gateway keeper ngram oracle statement web"
     helped = services.run("python", "-c", IMPORT_AND_HELP, *names.split())
     assert helped.returncode == 0, helped.stderr
     refused = services.run("rackstream", "console")

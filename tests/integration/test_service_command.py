@@ -9,6 +9,7 @@ import pytest
 
 from rackstream.errors import ConfigurationError
 from rackstream.settings import (
+    AdmissionsSettings,
     AgentSettings,
     AuditSettings,
     ClientSettings,
@@ -25,6 +26,7 @@ from tests.support.forked import run_forked
 
 SERVICES = {
     "agent": AgentSettings,
+    "admissions": AdmissionsSettings,
     "audit": AuditSettings,
     "client": ClientSettings,
     "gateway": GatewaySettings,

@@ -10,9 +10,16 @@ from ape import networks
 
 REJECTED: Final = 4001
 PENDING: Final = -32002
+UNSUPPORTED: Final = 4200
 UNKNOWN_CHAIN: Final = 4902
 
 GAS: Final = 500_000
+
+BATCH_CODE: Final = (
+    "0x5f5b803614602b57806020013580826040015f375f5f825f5f86355af16023575f5ffd5b016040016001565b00"
+)
+"""Makes the calls in its calldata, each a word for target and length and then the data. It reverts
+without a reason if one fails."""
 
 
 @dataclass
@@ -32,6 +39,8 @@ class BrowserWallet:
     """Gets the transaction in the node's place and returns a hash, as a smart wallet does."""
     late_answers: int = 0
     """How often its node still reports the block before the newest."""
+    bundler: str | None = None
+    """With this account, it has EIP-5792. The bundler sends and pays each batch."""
 
     def answer(self, method: str, parameters: Any) -> dict[str, Any]:
         """The result or error of a request, for `tests/browser/wallet.js`."""
@@ -40,6 +49,8 @@ class BrowserWallet:
             return {"isSilent": True}
         if method in self.errors:
             return {"error": {"code": self.errors[method], "message": f"{method} refused"}}
+        if method == "wallet_getCapabilities" and self.bundler is None:
+            return {"error": {"code": UNSUPPORTED, "message": "unknown method"}}
         return {"result": self._result(method, parameters)}
 
     def _result(self, method: str, parameters: Any) -> Any:
@@ -59,6 +70,14 @@ class BrowserWallet:
             case "eth_blockNumber" if self.late_answers:
                 self.late_answers -= 1
                 return hex(int(networks.active_provider.make_request(method, []), 16) - 1)
+            case "wallet_getCapabilities":
+                return {hex(self.chain_id): {"atomic": {"status": "supported"}}}
+            case "wallet_sendCalls":
+                return {"id": self._send_batch(parameters[0])}
+            case "wallet_getCallsStatus":
+                receipt = self._result("eth_getTransactionReceipt", parameters)
+                status = 100 if receipt is None else 200 if receipt["status"] == "0x1" else 500
+                return {"status": status, "receipts": [receipt] if receipt else []}
             case "wallet_watchAsset":
                 return True
             case "eth_sendTransaction" if self.before_sending is not None:
@@ -68,6 +87,18 @@ class BrowserWallet:
                 return networks.active_provider.make_request(method, sent)
             case _:
                 return networks.active_provider.make_request(method, parameters)
+
+    def _send_batch(self, batch: dict[str, Any]) -> str:
+        if self.before_sending is not None:
+            self.before_sending()
+        data = "".join(
+            f"{int(call['to'], 16):064x}{len(call['data']) // 2 - 1:064x}{call['data'][2:]}"
+            for call in batch["calls"]
+        )
+        request = networks.active_provider.make_request
+        request("anvil_setCode", [batch["from"], BATCH_CODE])
+        sent = {"from": self.bundler, "to": batch["from"], "data": f"0x{data}", "gas": hex(4 * GAS)}
+        return str(request("eth_sendTransaction", [sent]))
 
     def sent(self) -> Sequence[dict[str, str]]:
         """The transactions that it was asked to sign."""

@@ -11,7 +11,10 @@ os.environ["OPENBLAS_NUM_THREADS"] = "1"
 from rackstream.dev.localnet import fork_server, launcher  # noqa: E402
 
 for module in (
-    *(f"rackstream.{name}.__main__" for name in ("web", "keeper", "client", "access")),
+    *(
+        f"rackstream.{name}.__main__"
+        for name in ("web", "keeper", "admissions", "client", "access")
+    ),
     *("rackstream.kit.cli.run", "rackstream.hosting.backup", "rackstream.hosting.apply"),
     *("ape.cli", "ape.contracts", "ape.managers.project"),
     *("ape_foundry.provider", "ape_node.provider", "web3"),

@@ -12,6 +12,7 @@ from rackstream.chain.abi import raw_abis
 
 SETTINGS: Mapping[str, type[BaseSettings]] = {
     "access": settings.AccessSettings,
+    "admissions": settings.AdmissionsSettings,
     "agent": settings.AgentSettings,
     "audit": settings.AuditSettings,
     "client": settings.ClientSettings,

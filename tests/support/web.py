@@ -161,10 +161,12 @@ class WebServer:
 
 
 @contextmanager
-def serving(deployment: Deployment, folder: Path, **settings: str) -> Iterator[WebServer]:
+def serving(
+    deployment: Deployment, folder: Path, port: int = 0, **settings: str
+) -> Iterator[WebServer]:
     """The process, with these settings, such as `MAX_STREAMS`."""
     deployments.save(folder, deployment)
-    (port,) = standing_ports(1)
+    port = port or standing_ports(1)[0]
     environment = {
         "RACKSTREAM_CHAIN_ID": str(deployment.chain_id),
         "RACKSTREAM_RPC_URL": str(networks.active_provider.http_uri),

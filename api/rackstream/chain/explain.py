@@ -29,6 +29,9 @@ from rackstream.formatting import duration, percent, price, shares, utc
 Sentence = str | Callable[[Mapping[str, Any]], str]
 Reverts = Mapping[str, Sentence | tuple[Sentence, str]]
 
+HOW_TO_APPLY: Final = "Apply on the platform’s page “Get ready”."
+"""Ends each refusal for lack of admission. Commands replace it with the profile's `apply_url`."""
+
 _FEATURES: Final = "rackstream.features"
 
 _UNITS: Final[Mapping[str, Callable[[int], str]]] = {

@@ -41,10 +41,15 @@ _COINS: Final = {
 """The coin for gas, where it is not ETH."""
 
 
+def coin_of(chain_id: int) -> str:
+    """The symbol of the coin that pays for gas."""
+    return _COINS.get(chain_id, "ETH")
+
+
 def wallet_parameters(chain_id: int, rpc_url: str) -> dict[str, object]:
     """The parameter of `wallet_addEthereumChain` (EIP-3085), with which a wallet adds a chain."""
     name = "Rackstream local" if chain_id == LOCAL_CHAIN_ID else network_name(chain_id)
-    coin = _COINS.get(chain_id, "ETH")
+    coin = coin_of(chain_id)
     return {
         "chainId": hex(chain_id),
         "chainName": name,

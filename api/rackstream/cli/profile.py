@@ -28,7 +28,10 @@ profile = Noun("profile", "Choose the chain, deployment record and account that 
     help="The folder of the deployment record, or the https URL at which it is published.",
 )
 @click.option("--account", metavar="ALIAS", help="The account that signs by default.")
-def add(name: str, rpc_url: str, deployments: str, account: str | None) -> None:
+@click.option("--apply-url", metavar="URL", help="The platform's page for applying for admission.")
+def add(
+    name: str, rpc_url: str, deployments: str, account: str | None, apply_url: str | None
+) -> None:
     """Add or replace a profile, and use it. Commands then refuse a node of any other chain."""
     import asyncio
 
@@ -41,7 +44,7 @@ def add(name: str, rpc_url: str, deployments: str, account: str | None) -> None:
     chain_id = asyncio.run(chain_id_of(node_urls(rpc_url)))
     if "://" not in deployments:
         deployments = str(Path(deployments).expanduser().resolve())
-    profiles.add(name, profiles.Profile(rpc_url, chain_id, deployments, account))
+    profiles.add(name, profiles.Profile(rpc_url, chain_id, deployments, account, apply_url))
     click.echo(f"Commands now use the profile {name}, on {network_name(chain_id)}.")
 
 
@@ -114,4 +117,5 @@ def _described(stored: Profiles, name: str) -> dict[str, object]:
         "node": ", ".join(map(redacted, chosen.rpc_url.split(","))),
         "deployments": redacted(chosen.deployments),
         "account": chosen.account,
+        "applyUrl": chosen.apply_url,
     }

@@ -44,7 +44,7 @@ COMMANDS: Final = {
     "dev": _Entry("cli.dev:dev"),
     "cluster": _Entry("cli.cluster:cluster"),
     **_nouns("portfolios", "portfolio"),
-    **_nouns("shares", "share", "investor", "pledge", "legal-order"),
+    **_nouns("shares", "share", "investor", "application", "pledge", "legal-order"),
     "income": _Entry("cli.income:income"),
     **_nouns("reporters", "reporter", "dispute"),
     **_nouns("payments", "payment", "model"),
@@ -58,7 +58,7 @@ COMMANDS: Final = {
     **_nouns("power", "power"),
     **_services(None, "client", "agent", "access", "statement", "audit"),
     **_services("mcp", "mcp"),
-    **_services("server", "oracle", "gateway", "keeper", "web", "ngram"),
+    **_services("server", "oracle", "gateway", "keeper", "web", "admissions", "ngram"),
     **{
         name: _Entry(f"hosting.commands:{name}", "server")
         for name in ("init", "apply", "serve", "status", "backup", "restore", "key")
@@ -91,9 +91,9 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
         "statement, audit": "your income in a year; recompute every dollar",
     },
     "Issue and operate": {
-        "share, investor": "issue shares and limit them; admit investors",
-        "consent, legal-order": "agree to changes; transfer shares by legal order",
-        "lease, power": "lease GPUs; settle electricity",
+        "share, legal-order": "issue and limit shares; move them by legal order",
+        "investor, application": "admit investors; decide their applications",
+        "lease, power, consent": "lease GPUs; settle electricity; agree to changes",
         "reporter, dispute": "register reporters; dispute their figures",
         "platform, gpu": "deploy and pause the contracts; verify GPUs' reports",
     },
@@ -104,7 +104,7 @@ HELP: Final[Mapping[str, Mapping[str, str]]] = {
     "Services": {
         "agent, access": "sample a node's GPUs; open it to lessees",
         "oracle, gateway": "run a reporter; sell inference",
-        "keeper, web": "do what is due on chain; serve pages and the REST API",
+        "keeper, web, admissions": "do what is due; serve pages; take applications",
     },
     "Develop": {
         "console, scenario": "a Python console; years of a cluster in a minute",

@@ -9,6 +9,7 @@ object; its components get single values.
 """
 
 from rackstream.settings.access import AccessSettings
+from rackstream.settings.admissions import AdmissionsSettings
 from rackstream.settings.agent import AgentSettings, BillableKind, SourceKind
 from rackstream.settings.audit import AuditSettings
 from rackstream.settings.client import ClientSettings, PayerSettings
@@ -23,6 +24,7 @@ from rackstream.settings.web import WebSettings
 
 __all__ = [
     "AccessSettings",
+    "AdmissionsSettings",
     "AgentSettings",
     "AuditSettings",
     "BillableKind",

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Any, Self
 
-from pydantic import BeforeValidator, DirectoryPath, Field, FilePath
+from pydantic import BeforeValidator, DirectoryPath, Field, FilePath, model_validator
 from pydantic_settings import NoDecode
 
 from rackstream.settings.common import DatabaseUrl, FinalitySettings, NodeUrls, Origins, variables
@@ -68,7 +68,26 @@ class WebSettings(FinalitySettings):
     """
 
     kyc_url: _PublicUrl | None = None
-    """URL of the KYC provider's page that admits investors. Default: no link."""
+    """URL of a KYC provider's own page for applying, if there is no ADMISSIONS_URL."""
+
+    admissions_url: str | None = Field(None, pattern=r"^https?://\S+$")
+    """URL of `rackstream admissions`, to which this server passes applications. Its ORIGINS must
+    include these pages. Default: visitors cannot apply here.
+    """
+
+    paymaster_url: str | None = Field(None, pattern=r"^https?://\S+$", repr=False)
+    """URL of a paymaster (ERC-7677) that pays admitted wallets' network fees. Visitors never see
+    it. It needs DATABASE_URL, which keeps the budgets. Default: wallets pay their own fees.
+    """
+
+    paymaster_context: dict[str, Any] = Field(default={})
+    """A JSON object that the paymaster gets with each request, such as the id of a policy."""
+
+    paymaster_wallet_gwei: int = Field(1_000_000, ge=1, le=10**15)
+    """Maximum fees paid for one wallet within 24 hours, in gwei; 1,000,000 are 0.001 ether."""
+
+    paymaster_day_gwei: int = Field(50_000_000, ge=1, le=10**15)
+    """Maximum fees paid for all wallets within 24 hours, in gwei."""
 
     wallet_rpc_url: _PublicUrl | None = None
     """URL of a public node, with which a wallet can add the chain. Visitors see it. Default: none;
@@ -77,3 +96,9 @@ class WebSettings(FinalitySettings):
 
     log_level: str = Field("info", pattern="^(debug|info|warning|error)$")
     """debug, info, warning or error."""
+
+    @model_validator(mode="after")
+    def _require_budgets(self) -> Self:
+        if self.paymaster_url and not self.database_url:
+            raise ValueError(f"{self.prefix}PAYMASTER_URL needs {self.prefix}DATABASE_URL")
+        return self

@@ -53,7 +53,7 @@ from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
-HEAD: Final = "0023"
+HEAD: Final = "0024"
 """The newest migration."""
 
 POOL_SIZE: Final = 8

@@ -15,7 +15,9 @@ from fastapi import FastAPI
 from rackstream.chain import deployments
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
+from rackstream.chain.platform import Platform
 from rackstream.index.chain_index import ChainIndex
+from rackstream.service.paymaster import Paymaster
 from rackstream.service.web import request_log
 from rackstream.service.web.server import OnFailure, listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -50,6 +52,8 @@ def _serve(settings: WebSettings) -> int:
             gateway_url=settings.gateway_url,
             kyc_url=settings.kyc_url,
             wallet_rpc_url=settings.wallet_rpc_url or _local_node(settings),
+            admissions_url=settings.admissions_url,
+            paymaster=_paymaster(settings, Platform(client, deployment)),
             index=_index(settings, client, on_failure),
         )
 
@@ -64,6 +68,20 @@ def _local_node(settings: WebSettings) -> str | None:
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     return url if is_local and settings.chain_id == LOCAL_CHAIN_ID else None
+
+
+def _paymaster(settings: WebSettings, platform: Platform) -> Paymaster | None:
+    if settings.paymaster_url is None or settings.database_url is None:
+        return None
+    return Paymaster(
+        platform,
+        clock_of(settings),
+        settings.paymaster_url,
+        settings.paymaster_context,
+        database_url=settings.database_url,
+        wallet_wei=settings.paymaster_wallet_gwei * 10**9,
+        day_wei=settings.paymaster_day_gwei * 10**9,
+    )
 
 
 def _index(settings: WebSettings, client: ChainClient, on_failure: OnFailure) -> ChainIndex | None:

@@ -54,6 +54,7 @@ from rackstream.features.votes.routes import routes as votes_routes
 from rackstream.index.chain_index import ChainIndex
 from rackstream.kit.web.event_streams import EventStreams
 from rackstream.kit.web.site import Site
+from rackstream.service.paymaster import Paymaster
 from rackstream.service.web.application import add_routes
 from rackstream.service.web.request_log import RequestLog
 from rackstream.types import LOCAL_CHAIN_ID
@@ -64,6 +65,7 @@ from rackstream.web import (
     outcomes,
     own_figures,
     pages,
+    ready,
     trial_account,
 )
 from rackstream.web.api import ApiPaths, create_api
@@ -96,6 +98,7 @@ ROUTES: Final = (
     portfolios_routes,
     outcomes.routes,
     own_figures.routes,
+    ready.routes,
 )
 
 _STATIC: Final = Path(__file__).parent / "static"
@@ -126,6 +129,8 @@ def create_app(
     gateway_url: str | None = None,
     kyc_url: str | None = None,
     wallet_rpc_url: str | None = None,
+    admissions_url: str | None = None,
+    paymaster: Paymaster | None = None,
 ) -> FastAPI:
     """The application; it closes `client` when it ends, and keeps `index` up to date until then.
 
@@ -141,6 +146,10 @@ def create_app(
         await client.close()
         if gateway is not None:
             await gateway.close()
+        if admissions is not None:
+            await admissions.aclose()
+        if paymaster is not None:
+            await paymaster.close()
 
     platform = Platform(client, deployment)
     held = None if index is None else index.held_clusters
@@ -149,6 +158,7 @@ def create_app(
     portfolios = PortfolioReader(platform, PayerReader(platform, 10 * cache_seconds))
     accounts, notices = portfolios.accounts, portfolios.accounts.notices
     gateway = None if gateway_url is None else GatewayReader(gateway_url)
+    admissions = None if admissions_url is None else ready.AdmissionsClient(admissions_url)
     site = Site(
         platform,
         clock,
@@ -160,7 +170,7 @@ def create_app(
             ReceiptReader(platform),
             BalanceTurns(),
             trial_account.TrialAccount(),
-            *(() if gateway is None else (gateway,)),
+            *(part for part in (gateway, admissions, paymaster) if part is not None),
             DocumentFolder(documents_dir),
             Overviews(cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
@@ -183,6 +193,7 @@ def create_app(
             "gateway_url": gateway and gateway.url,
             "has_rates": bool(rate_files),
             "kyc_url": kyc_url,
+            "has_admissions": admissions is not None,
             "chain_parameters": wallet_rpc_url
             and json.dumps(wallet_parameters(deployment.chain_id, wallet_rpc_url)),
         },
@@ -194,6 +205,7 @@ def create_app(
         add_routes(app, routes.pages)
     for routes in ROUTES:
         add_routes(app, routes.wallets)
+    add_routes(app, ready.relays)
     if trial_account.has_trial_account(deployment):
         add_routes(app, trial_account.router)
     app.mount("/static", StaticFiles(directory=_STATIC))

@@ -23,7 +23,9 @@ from rackstream.chain.abi import STABLECOIN, contract_abi, encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.explain import explain
+from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
+from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Receipt
 from rackstream.domain.signing.codec import parse_address, parse_digest, to_hex
 from rackstream.errors import ChainError, ContractReverted, TransactionRefused, UndecodableAnswer
@@ -233,6 +235,19 @@ async def get_outcome(
     return wallet_answer(
         **mined, hasSucceeded=True, text=text, lease=events[0].fields.get("leaseId")
     )
+
+
+@routes.wallet("/obstacle")
+async def get_obstacle(request: Request, address: str, calls: str) -> Response:
+    """Refuses with the reason why a batch fails now. `calls` are `to:data`, separated by commas.
+    Neither a wallet nor a receipt gives the contract's error."""
+    steps = []
+    for call in calls.split(","):
+        to, _, data = call.partition(":")
+        _decode(data)
+        steps.append(Step(parse_address(to, "to"), bytes.fromhex(data.removeprefix("0x")), ""))
+    await simulate(site_of(request).platform, steps, parse_address(address, "address"))
+    return wallet_answer()
 
 
 async def _is_cancelled(

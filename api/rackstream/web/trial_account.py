@@ -22,25 +22,22 @@ from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import NotAuthorised
-from rackstream.features.platform.plans import mint
+from rackstream.features.platform.plans import TEST_DOLLARS_USD6, mint
 from rackstream.features.share_loans.plans.borrower_plans import wallet_attestation
 from rackstream.features.share_loans.plans.context import ShareLoanContext
-from rackstream.features.shares.contract import InvestorClass, investor_id_of
+from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
 from rackstream.features.shares.plans import admit
 from rackstream.features.shares.reader import new_attestation
-from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars
+from rackstream.formatting import SECONDS_A_DAY, dollars
 from rackstream.keys import well_known_key
 from rackstream.kit.web.site import site_of
 from rackstream.kit.web.wallet import WalletRoute, wallet_answer
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
-TEST_DOLLARS_USD6: Final = 10_000 * UNIT
-
 _DEPLOYER, _KYC_PROVIDER, _VISITOR = 0, 4, 99
 """Indexes in the mnemonic. `rackstream up` gives the first two their roles."""
 
 _GAS_WEI: Final = 10**20
-_COUNTRY: Final = 528
 _ADMITTED_SECONDS: Final = 365 * SECONDS_A_DAY
 
 _Wallet = Annotated[str, Body(embed=True)]
@@ -130,7 +127,7 @@ async def post_admission(request: Request, address: _Wallet) -> Response:
                 platform,
                 wallet,
                 investor_id,
-                _COUNTRY,
+                TEST_COUNTRY,
                 InvestorClass.PROFESSIONAL,
                 _ADMITTED_SECONDS,
             )

@@ -12,6 +12,7 @@ from ape import chain
 from click.testing import CliRunner
 
 from rackstream.cli.root import rackstream
+from rackstream.features.trades.messages import describe_rule
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.connection import choose_connection
 
@@ -72,6 +73,15 @@ def test_client_deposit__profile_in_use__pays_from_its_account(record, holder, k
 
     assert done.returncode == 0, done.stderr
     assert record.system().payments.account(holder).balanceUsd6 == 5 * 10**6
+
+
+def test_refusal__not_admitted__names_the_profiles_page(record):
+    node, page = chain.provider.http_uri, "https://invest.example/ready"
+    run(f"profile add mine --rpc-url {node} --deployments {record.directory} --apply-url {page}")
+
+    refusal = describe_rule("The receiver is not attested to as an investor, or no longer.")
+
+    assert choose_connection(**NOTHING).complete_hints(refusal).endswith(f"Apply at {page}")
 
 
 def test_profile__node_of_another_chain__is_refused(record):

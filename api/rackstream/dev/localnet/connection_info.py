@@ -46,6 +46,7 @@ def connection_info(
     key = _key(trial)
     since = opened.first_epoch * EPOCH_SECONDS
     query = f"from={since}&to={since + hours * EPOCH_SECONDS}&step={EPOCH_SECONDS}"
+    provider = "--service", stack.admissions_url, "--token-file", str(stack.admissions_token)
     return [
         ("clusters, in a browser", web_url),
         ("a holder's portfolio", f"{web_url}/portfolio/{dev_accounts.HOLDERS[0].address}"),
@@ -64,7 +65,8 @@ def connection_info(
         ("an API key to try", key),
         ("a paid request", _curl(gateway, key)),
         ("the same with vouchers", _chat(gateway, key)),
-        ("commands", local_profile(opened.chain_id, rpc_url, deployments)),
+        ("commands", local_profile(opened.chain_id, rpc_url, deployments, web_url)),
+        ("applications", _command("application", "list", "--all", *provider)),
         ("console", _command("console", "--network", f"ethereum:local:{rpc_url}")),
         ("a holder, in it", f'portfolio("{dev_accounts.HOLDERS[0].address}")'),
         ("shares and loans, in it", "offerings(); loans()"),
@@ -103,10 +105,13 @@ def _key(trial: Account) -> str:
     return ApiKey(dev_accounts.CUSTOMERS[0].address, trial.key).text()
 
 
-def local_profile(chain_id: int, rpc_url: str, deployments: Path) -> str:
+def local_profile(chain_id: int, rpc_url: str, deployments: Path, web_url: str) -> str:
     """Make commands use this system; returns an example, or the reason why they do not."""
     try:
-        profiles.add("local", profiles.Profile(rpc_url, chain_id, str(deployments)))
+        profiles.add(
+            "local",
+            profiles.Profile(rpc_url, chain_id, str(deployments), apply_url=f"{web_url}/ready"),
+        )
     except ConfigurationError as error:
         return f"need --rpc-url {rpc_url}, because {error.message}"
     return f"{_command('cluster', 'list')}  # they now use the profile `local`"

@@ -63,6 +63,7 @@ from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.localnet.setup.own_cluster import Sale
 from rackstream.dev.localnet.workspace import Workspace, claimed, clear
 from rackstream.domain.signing.codec import to_hex
+from rackstream.features.platform.plans import make_minter
 from rackstream.formatting import SECONDS_A_DAY, dollars
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.postgres import Postgres
@@ -352,6 +353,9 @@ class _Run:
                 saved_run.save(options.workspace, run, actors.platform.deployment)
                 say("state saved: the next run continues this one")
             stack.start_keeper(_DISTRIBUTE_SECONDS)
+            faucet = dev_accounts.kyc_provider().address
+            await actors.run(dev_accounts.DEPLOYER, make_minter, faucet, 10**18)
+            stack.start_admissions(self._web)
             requests = self._plan.requests
             if options.sale is not None and run.own is not None:
                 await own_cluster.sell(
@@ -385,7 +389,7 @@ class _Run:
     def _announce(self, opened: LocalCluster, run: SavedRun, stack: ServiceProcesses) -> None:
         options, url = self._options, self._node.url
         if options.sale is not None and run.own is not None:
-            local_profile(opened.chain_id, url, options.deployments)
+            local_profile(opened.chain_id, url, options.deployments, self._web.url)
             lines = sale_screen(options.sale, run.own, self._gateway, self._web.url, _TRIAL)
         else:
             lines = connection_info(
@@ -520,5 +524,5 @@ def _database(
         return
     postgres = Postgres(options.workspace.state / "postgres")
     migration = partial(migrate, launcher, options.workspace.logs)
-    with postgres.starting(supervisor, (*DATABASES, "web", "keeper"), migration):
+    with postgres.starting(supervisor, (*DATABASES, "web", "keeper", "admissions"), migration):
         yield postgres.url

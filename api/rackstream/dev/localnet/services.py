@@ -24,6 +24,7 @@ from rackstream.kit.processes import (
     ProcessFailure,
     Program,
     Supervisor,
+    free_ports,
     is_answering,
     service_environment,
 )
@@ -69,6 +70,10 @@ class WebOptions:
     @property
     def url(self) -> str:
         return f"http://{HOST}:{self.port}"
+
+    @property
+    def origins(self) -> str:
+        return f"{self.url},http://localhost:{self.port}"
 
 
 @dataclass(frozen=True)
@@ -172,6 +177,9 @@ class ServiceProcesses:
         self._database_url = database_url
         self._poll_ms = poll_ms
         self._programs: list[Program] = []
+        (self._admissions_port,) = free_ports(1)
+        self.admissions_url = f"http://{HOST}:{self._admissions_port}"
+        self.admissions_token = folder / "admissions.token"
 
     def start_reporters(self) -> None:
         """Start the reporters, and wait until they work. Raises ProcessFailure."""
@@ -208,6 +216,21 @@ class ServiceProcesses:
         """Start a keeper that distributes any income at this interval. Raises ProcessFailure."""
         self._start([self._keeper(interval_seconds)])
 
+    def start_admissions(self, web: WebOptions) -> None:
+        """Start an admission service that admits everybody and gives test dollars."""
+        values = {
+            "DEPLOYMENTS_DIR": str(self.deployments),
+            "DATABASE_URL": self._database_url("admissions"),
+            "PORT": str(self._admissions_port),
+            "ORIGINS": web.origins,
+            "TOKEN_FILE": str(self.admissions_token),
+            "ADMIT_ALL": "true",
+            "FAUCET_DAY_USD": "1000000",
+            "IP_APPLICATIONS": "500",
+        }
+        account = Account(dev_accounts.KYC_PROVIDER, "admissions")
+        self._start([self._service("admissions", account, values)])
+
     def stop(self) -> None:
         """End all services."""
         self._supervisor.release(self._programs)
@@ -237,6 +260,7 @@ class ServiceProcesses:
             "DATABASE_URL": self._database_url("web"),
             "REPORTERS": ",".join(endpoint.url for endpoint in self.reporters),
             "GATEWAY_URL": gateway.url,
+            "ADMISSIONS_URL": self.admissions_url,
             "HOST": HOST,
             "PORT": str(web.port),
         }
@@ -336,7 +360,7 @@ class ServiceProcesses:
             "LOG_LEVEL": "info",
         }
         if web is not None:
-            values["CORS_ORIGINS"] = f"{web.url},http://localhost:{web.port}"
+            values["CORS_ORIGINS"] = web.origins
         return self._service("gateway", dev_accounts.GATEWAY, values, f"{gateway.url}/livez")
 
     def _service(

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from rackstream.chain.explain import Reverts
+from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus, Log
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -35,8 +35,7 @@ def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int
     """The holding rule that refuses `investor` with `wanted` whole shares, and what would pass."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
-            f"{investor} is not admitted as an investor, or its admission has ended. A KYC provider"
-            " of the platform must admit it first."
+            f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"
         )
     if refusal is HoldingRefusal.RECEIVER_BLOCKED:
         return f"The wallet {investor} was lost and replaced. Use the investor’s new wallet."

@@ -61,3 +61,21 @@ async def mint(run: Run, wallet: Address, usd6: int) -> None:
 
     await run.send(await plans.mint(run.platform, run.address, wallet, usd6))
     run.say(f"{price(usd6)} minted to {wallet}", amountUsd6=usd6)
+
+
+@dev.sends("minter", signer="the deployer, who owns the test token")
+@click.argument("wallet", type=Wallet())
+@click.option(
+    "--dollars",
+    "usd6",
+    type=SixDecimals(),
+    default="1000000000",
+    show_default=True,
+    help="The most that it can mint from now on.",
+)
+async def minter(run: Run, wallet: Address, usd6: int) -> None:
+    """Let an account mint test dollars, such as the faucet of `rackstream admissions`."""
+    from rackstream.features.platform import plans
+
+    await run.send(await plans.make_minter(run.platform, run.address, wallet, usd6))
+    run.say(f"{wallet} can mint test dollars", amountUsd6=usd6)

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
+from rackstream.chain.contracts import Contract
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.errors import DeploymentError
 from rackstream.features.platform.reader import read_pauses
-from rackstream.formatting import duration, price
+from rackstream.formatting import UNIT, duration, price
 from rackstream.types import Address
+
+TEST_DOLLARS_USD6: Final = 10_000 * UNIT
+"""The amount that a faucet gives to a wallet."""
 
 _PAUSE_TERMS: Final = (
     "No cluster gets income. Nobody can deposit, pay for inference, subscribe, lend, rent GPUs or"
@@ -46,10 +50,20 @@ async def resume(platform: Platform, guardian: Address) -> Plan:
 
 async def mint(platform: Platform, minter: Address, wallet: Address, usd6: int) -> Plan:
     """Give a wallet test dollars. Raises DeploymentError if the stablecoin is a real one."""
+    text = f"Mint {price(usd6)} in test dollars to {wallet}."
+    return Plan.of(_test_usd(platform).step("mint", wallet, usd6, text=text))
+
+
+async def make_minter(platform: Platform, owner: Address, minter: Address, usd6: int) -> Plan:
+    """Set how many test dollars an account can mint. Raises DeploymentError, as `mint` does."""
+    text = f"Let {minter} mint {price(usd6)} in test dollars."
+    return Plan.of(_test_usd(platform).step("configureMinter", minter, usd6, text=text))
+
+
+def _test_usd(platform: Platform) -> Contract:
     if not platform.deployment.is_test_money:
         raise DeploymentError(
             f"the stablecoin of chain {platform.chain_id} is {platform.deployment.stablecoin}, not"
             " the test token TestUsd, so nothing can be minted"
         )
-    text = f"Mint {price(usd6)} in test dollars to {wallet}."
-    return Plan.of(platform.contract("TestUsd").step("mint", wallet, usd6, text=text))
+    return platform.contract("TestUsd")

@@ -203,8 +203,7 @@ def _of_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]
             f"Your admission as an investor {'ends' if now < ends else 'ended'} on {utc(ends)}:"
             " without it you keep your shares and income, but cannot buy, lend or borrow."
         )
-        command = "rackstream investor admit --help"
-        action = Action("Have your KYC provider renew it", "/glossary#admission", command)
+        action = Action("Renew it", "/ready", "rackstream profile view")
         deadline = ends if now < ends else None
         yield Notice(Kind.ADMISSION, Weight.WARNING, None, text, action, deadline, key=ends)
 

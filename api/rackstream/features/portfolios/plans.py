@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
@@ -253,7 +254,7 @@ class PurchasePlanner:
             return "It has as many holders as it may have."
         own = await identity.attestation_of(buyer)
         if own is None:
-            raise TradeRefused("This wallet is not admitted. Get admitted first.", value=buyer)
+            raise TradeRefused(f"This wallet is not admitted. {HOW_TO_APPLY}", value=buyer)
         sellers, offers, reasons = dict[Address, Seller](), list[CoveredOffer](), list[str]()
         supply = ClusterSupply(cluster, offers, sellers, held, min_holding, max_holding)
         highest = cluster.book_usd6 * (100 + purchase.premium_percent) // 100

@@ -41,7 +41,7 @@ from rackstream.kit.web.api import AddressPath, answer
 from rackstream.kit.web.fields import parse_dollars, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, site_of
-from rackstream.kit.web.wallet import next_step, parse_clusters, typed
+from rackstream.kit.web.wallet import is_batch, next_step, parse_clusters, typed
 from rackstream.service.web.problems import status_of
 from rackstream.types import Address
 
@@ -106,7 +106,7 @@ async def get_claim(request: Request, address: str, clusters: str) -> Response:
             raise TransactionRefused(" ".join([*dues.terms, refusal.message])) from None
         income = ()
     steps = [*dues.steps, *income]
-    later = ["You sign each payment in turn."] if len(steps) > 1 else ()
+    later = ["You sign each payment in turn."] if len(steps) > 1 and not is_batch(request) else ()
     return await next_step(request, Plan(steps, dues.terms, later=later))
 
 

@@ -157,8 +157,8 @@ class LoanWalletNotAdmitted(ShareLoanRefused):
 def not_attested(wallet: object, cluster_id: int | None = None, borrower: str = "ADDRESS") -> str:
     return (
         f"Your loan wallet {wallet}, which will hold the pledged shares, is not admitted as yours."
-        f" Ask your KYC provider to run `rackstream share-loan admit {cluster_id or 'CLUSTER'}"
-        f" --borrower {borrower}`."
+        " Request that when you borrow on the platform’s pages. Or ask your KYC provider to run"
+        f" `rackstream share-loan admit {cluster_id or 'CLUSTER'} --borrower {borrower}`."
     )
 
 

@@ -19,6 +19,10 @@ NEVER: Final = 2**40 - 1
 """The expiry of a pledge that lasts until its taker releases it."""
 
 
+TEST_COUNTRY: Final = 528
+"""The country of investors who are admitted without a check, for test money."""
+
+
 class InvestorClass(IntEnum):
     """`investorClass` of an attestation."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from rackstream.chain.explain import Reverts
+from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.views import Attestation
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.shares.contract import (
@@ -122,7 +122,8 @@ _NOT_FROZEN: Final = (
 REVERTS: Final[Reverts] = {
     "ERC7943CannotSend": "{account} cannot send shares: it was blocked after its key was lost.",
     "ERC7943CannotReceive": (
-        "{account} cannot receive shares: it is not admitted as an investor, or no longer."
+        "{account} cannot receive shares: it is not admitted as an investor, or no longer. "
+        + HOW_TO_APPLY
     ),
     "ERC7943CannotTransfer": "{amount:shares} shares cannot move from {from} to {to}.",
     "ERC7943InsufficientUnfrozenBalance": (

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.explain import Reverts
+from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
@@ -193,6 +193,8 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
     """An answer of `HolderDesk.whyNot`, which speaks of transfers, in the words of a trade."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
+    if "not attested" in why_not and receiver == "buyer":
+        text += f" {HOW_TO_APPLY}"
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)
 
 

@@ -17,6 +17,7 @@ from rackstream.chain.block_time import MAX_LAG
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import DIRECTORY
+from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.networks import require_http
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
@@ -31,7 +32,7 @@ _HINT: Final = re.compile(r"`(rackstream ([a-z-]+) [^`]+)`")
 
 _WITHOUT_CONNECTION: Final = frozenset(
     {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
-    | {"init", "apply", "serve", "status", "backup", "restore", "key"}
+    | {"application", "init", "apply", "serve", "status", "backup", "restore", "key"}
 )
 """Commands that hints name, and that have no options for the connection."""
 
@@ -57,6 +58,9 @@ class Connection:
     """Returns the notices of the clusters that a plan `invests_in`, as terms. It comes from
     `cli/`, which knows the features."""
 
+    apply_url: str | None = None
+    """The platform's page for applying for admission."""
+
     @staticmethod
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
@@ -66,7 +70,10 @@ class Connection:
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
     def complete_hints(self, text: str) -> str:
-        """Add `options` to each command in backticks, so that it can be pasted as it is."""
+        """Add `options` to each command in backticks, so that it can be pasted as it is. Name the
+        page for applying."""
+        if self.apply_url:
+            text = text.replace(HOW_TO_APPLY, f"Apply at {self.apply_url}")
 
         def completed(hint: re.Match[str]) -> str:
             if hint[2] in _WITHOUT_CONNECTION:
@@ -114,6 +121,7 @@ def choose_connection(
         deployments or chosen.deployments,
         account or chosen.account,
         options,
+        apply_url=chosen.apply_url,
     )
 
 

@@ -19,12 +19,13 @@ from rackstream.errors import ConfigurationError
 @dataclass(frozen=True)
 class Profile:
     """`rpc_url` may list several nodes, separated by commas. `deployments` is an absolute folder
-    or a URL; `account` is an alias."""
+    or a URL; `account` is an alias. `apply_url` is the platform's page for applying."""
 
     rpc_url: str = field(repr=False)
     chain_id: int
     deployments: str
     account: str | None = None
+    apply_url: str | None = None
 
 
 @dataclass
@@ -57,6 +58,7 @@ def load() -> Profiles:
                 int(entry["chainId"]),
                 str(entry["deployments"]),
                 str(entry["account"]) if entry.get("account") else None,
+                str(entry["applyUrl"]) if entry.get("applyUrl") else None,
             )
             for name, entry in document["profiles"].items()
         }
@@ -78,6 +80,7 @@ def save(profiles: Profiles) -> None:
             "chainId": profile.chain_id,
             "deployments": profile.deployments,
             "account": profile.account,
+            "applyUrl": profile.apply_url,
         }
         for name, profile in profiles.by_name.items()
     }

@@ -6,8 +6,8 @@ can name an obstacle before the wallet opens.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, Final
@@ -17,7 +17,9 @@ from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
 
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import Plan
+from rackstream.chain.networks import coin_of, network_name
+from rackstream.chain.plan import Plan, Step
+from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.errors import (
@@ -32,10 +34,17 @@ from rackstream.errors import (
     Unavailable,
     UnknownCluster,
 )
+from rackstream.formatting import coins
 from rackstream.kit.review import Review
 from rackstream.kit.web.site import site_of
+from rackstream.service.paymaster import Paymaster
+from rackstream.service.transactions.gas_cost import gas_price
 from rackstream.service.web.problems import problem, status_of
-from rackstream.types import ClusterId
+from rackstream.service.web.rate_limit import client_ip
+from rackstream.types import Address, ClusterId
+
+STEP_GAS: Final = 300_000
+"""Assumed for a step that cannot be estimated."""
 
 _MAX_CLUSTER_ID: Final = 2**32 - 1
 
@@ -62,6 +71,9 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """A plan's first step, with its `review` as HTML, and as `text` with one term a line. If it
     `hasMore`, the script asks for the plan again once the step is done, with these `fields`
     changed. `web/outcomes.py` must know the step's function.
+
+    The query's `signer` is the account that pays the network fee. With `batch`, its wallet sends
+    all `calls` at once (EIP-5792), and with `batch=sponsored` it can also use a paymaster.
     """
     if not plan.steps:
         raise TransactionRefused(plan.note or "There is nothing to do.")
@@ -70,16 +82,59 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     repeated = [f"Warning: {plan.done_before}"] if plan.done_before else []
     terms = [_listed(term) for term in (*repeated, *notices, *plan.terms) if term]
     review = Review.of(replace(plan, terms=terms))
+    sent, fields = (plan.steps, {}) if is_batch(request) else ([step], fields)
     return wallet_answer(
+        **await _fee(request, plan.steps),
         to=step.to,
         data=to_hex(step.data),
+        calls=[
+            {"to": call.to, "data": to_hex(call.data), "isApproval": call.is_approval}
+            for call in sent
+        ],
         text="\n".join([*terms, *(each.text for each in plan.steps), *plan.later]),
-        action=step.text,
+        action="\n".join(call.text for call in sent),
         review=site.render("review.html", review=review, plan=plan),
         risks=[risk.term for risk in review.risks],
-        isApproval=step.is_approval,
-        hasMore=step.is_approval or bool(plan.later or fields),
+        isApproval=sent[-1].is_approval,
+        hasMore=sent[-1].is_approval or bool(plan.later or fields),
         fields=fields,
+    )
+
+
+def is_batch(request: Request) -> bool:
+    return bool(request.query_params.get("batch"))
+
+
+async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]:
+    """The path of the `paymaster` if the platform pays for the steps; else the `missingFee`."""
+    site, query = site_of(request), request.query_params
+    if "signer" not in query:
+        return {}
+    signer, client = parse_address(query["signer"], "signer"), site.platform.client
+    # Later steps cannot be estimated, because they depend on the first.
+    gas = STEP_GAS * len(steps)
+    with suppress(ChainError):
+        first = {"from": signer, "to": str(steps[0].to), "data": to_hex(steps[0].data)}
+        gas += await client.estimate(first) - STEP_GAS
+    fee_wei = gas * await gas_price(client)
+    is_own = signer.lower() == request.path_params["address"].lower()
+    if query.get("batch") == "sponsored" and is_own and (paymaster := site.find(Paymaster)):
+        ticket = await paymaster.ticket(signer, steps, client_ip(request.scope), fee_wei)
+        if ticket is not None:
+            return {"paymaster": f"/paymaster/{ticket}"}
+    return {"missingFee": await missing_fee(site.platform, signer, fee_wei)}
+
+
+async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str | None:
+    """A sentence with the amount to add, if the wallet cannot pay this fee. Wallets reserve about
+    twice the fee."""
+    held = await platform.client.balance_of(wallet)
+    if held >= fee_wei:
+        return None
+    coin, network = coin_of(platform.chain_id), network_name(platform.chain_id)
+    return (
+        f"The network fee is about {coins(fee_wei)} {coin}, and your wallet has {coins(held)}. Send"
+        f" it at least {coins(2 * fee_wei - held)} {coin} on {network}."
     )
 
 

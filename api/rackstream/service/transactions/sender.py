@@ -66,6 +66,8 @@ class Call:
     purpose: str
     to: Address
     data: bytes
+    is_once: bool = False
+    """It would succeed twice, so it is signed again only after the earlier attempts have failed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,11 +137,15 @@ class Sender:
 
     async def _is_just_mined(self, call: Call, nonce: int) -> bool:
         used = [
-            one.nonce
+            one
             for one in await self.store.of(call.purpose)
             if one.sender == self.account.address and one.nonce < nonce
         ]
-        return bool(used) and max(used) >= await self.client.settled_nonce(self.account.address)
+        failed = TransactionState.REVERTED, TransactionState.DISPLACED
+        if call.is_once and any(one.state not in failed for one in used):
+            return True
+        last = max((one.nonce for one in used), default=None)
+        return last is not None and last >= await self.client.settled_nonce(self.account.address)
 
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
         """The transaction with this nonce that was sent last; after a restart, the newest.

@@ -99,7 +99,7 @@ class RateLimit:
         if scope["type"] != "http" or scope["path"] in PROBES:
             await self._app(scope, receive, send)
             return
-        address = _client_ip(scope)
+        address = client_ip(scope)
         seconds = self._allowance.wait_seconds(address)
         if seconds:
             self._on_refused()
@@ -133,7 +133,7 @@ def _too_many_requests(scope: Scope, error: RateLimited) -> ASGIApp:
     )
 
 
-def _client_ip(scope: Scope) -> str:
+def client_ip(scope: Scope) -> str:
     """The client IP that a request counts for."""
     return _counted_ip(scope["client"][0] if scope.get("client") else "")
 

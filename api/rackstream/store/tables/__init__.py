@@ -5,7 +5,7 @@ bytes.
 """
 
 # Importing these modules adds their tables to `metadata`.
-from rackstream.store.tables import gateway, index, reporter
+from rackstream.store.tables import admissions, gateway, index, reporter
 from rackstream.store.tables.common import metadata
 
-__all__ = ["gateway", "index", "metadata", "reporter"]
+__all__ = ["admissions", "gateway", "index", "metadata", "reporter"]

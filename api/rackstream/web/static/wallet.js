@@ -4,13 +4,16 @@
    did (outcomes.py). Wallets are found as EIP-6963 says, and spoken to as EIP-1193 says. On the local chain, the
    server's test account (trial_account.py) can take a wallet's place. */
 const wallet = (() => {
-  const { chain, network, chainParameters, kycUrl, hasTestAccount } = document.currentScript.dataset;
+  const { chain, network, chainParameters, kycUrl, hasAdmissions, hasTestAccount } = document.currentScript.dataset;
   /** Pages of an address act for it. The others act for whoever's wallet it is. */
   const pageOwner = location.pathname.match(/^\/portfolio\/(0x[0-9a-fA-F]{40})/)?.[1];
   const PATIENCE_MS = 15_000, POLL_MS = 400, MAX_POLL_MS = 15_000, SLOW_MS = 180_000, GIVE_UP_MS = 3_600_000;
   const BUSY = ['asking', 'signing', 'sent'];
   const SHARE_DECIMALS = 6;
   const UNKNOWN_CHAIN = 4902;
+  /** A wallet's errors that mean "not as a batch" (EIP-5792), such as a declined upgrade of the account. */
+  const NO_BATCH = [4200, -32601, 5700, 5710, 5740, 5750, 5760];
+  const CAPABILITIES_MS = 3_000;
   const NO_HASH = `0x${'0'.repeat(64)}`;
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
@@ -130,19 +133,70 @@ const wallet = (() => {
   });
   dispatchEvent(new Event('eip6963:requestProvider'));
 
-  /** The wallet that the visitor has chosen, or the only one. `retry` runs after a choice. */
-  const findWallet = (retry) => {
+  const browserWallets = () => {
     dispatchEvent(new Event('eip6963:requestProvider'));
-    const found = [...announced.values()];
-    if (!found.length && window.ethereum) found.push({ id: 'injected', name: 'Browser wallet', provider: window.ethereum });
+    if (announced.size || !window.ethereum) return [...announced.values()];
+    return [{ id: 'injected', name: 'Browser wallet', provider: window.ethereum }];
+  };
+
+  const connectedProvider = () => browserWallets().find(({ id }) => id === stored('account')?.wallet)?.provider;
+
+  /** Whether a wallet sends calls as one 'atomic' batch (EIP-5792), even a 'sponsored' one (ERC-7677); else ''. */
+  const batchMode = async (provider = connectedProvider(), account = address()) => {
+    try {
+      const byChain = await Promise.race([provider.request({ method: 'wallet_getCapabilities', params: [account, [chain]] }), pause(CAPABILITIES_MS)]);
+      // Chain 0 stands for all chains.
+      const of = (id) => Object.entries(byChain).find(([key]) => Number(key) === id)?.[1];
+      const { atomic, paymasterService } = { ...of(0), ...of(Number(chain)) };
+      if (!['supported', 'ready'].includes(atomic.status)) return '';
+      return paymasterService?.supported ? 'sponsored' : 'atomic';
+    } catch { return ''; }
+  };
+
+  /** The wallet that the visitor has chosen, or the only one. `retry` runs after a choice. */
+  const findWallet = (retry, job) => {
+    const found = browserWallets();
     const all = hasTestAccount ? [...found, testAccount] : found;
     const known = chosen ?? all.find(({ id }) => id === stored('account')?.wallet) ?? (found.length === 1 ? found[0] : null);
     if (known) return known;
     const forOwner = pageOwner ? `, or let somebody claim for you: the money always goes to ${short(pageOwner)} or the address that it has chosen` : '';
-    throw new Halt(
-      found.length ? 'Which wallet do you want to use?' : `This browser has no wallet. Open the page in one that has${forOwner}.`,
-      ...all.map((one) => [one.name, () => { chosen = one; retry(); }]),
-    );
+    const choices = all.map((one) => [one.name, () => { chosen = one; retry(); }]);
+    if (found.length) throw new Halt('Which wallet do you want to use?', ...choices);
+    throw toChecklist(new Halt(`This browser has no wallet. Open the page in one that has${forOwner}.`, ...choices), job);
+  };
+
+  /* The way to the checklist (ready.js), and back to the order. */
+
+  const isInvestment = ({ kind, fields }) => FOR_INVESTORS.includes(kind) && fields?.side !== 'sell';
+
+  const checklistOf = (job) => {
+    if (!job.form || !isInvestment(job)) return '/ready';
+    const page = new URL(location.href), { kind, clusters = '' } = job;
+    page.searchParams.delete('for');
+    page.hash = job.form.closest('.ticket')?.id ?? page.hash;
+    return `/ready?${new URLSearchParams({ ...job.fields, kind, clusters, page: page.href.slice(page.origin.length) })}`;
+  };
+
+  /** Somebody who cannot invest yet lands on the checklist. The local chain has quicker ways beside the refusal. */
+  const toChecklist = (error, job) => {
+    if (isInvestment(job) && !hasTestAccount) location.assign(checklistOf(job));
+    if (location.pathname !== '/ready') error.choices.push(['Get ready', checklistOf(job)]);
+    return error;
+  };
+
+  /** Fills in the order that has waited, and opens its review. A link can name any order, so only visible fields change. */
+  const resumeOrder = () => {
+    const order = stored('order');
+    if (!order?.isDue) return;
+    stored('order', null);
+    const form = [...document.querySelectorAll('form[data-sign]')].find((one) => one.dataset.sign === order.kind
+      && (one.dataset.clusters ?? '') === order.clusters && one.elements.side?.value === order.fields.side);
+    if (!form || !isInvestment(order)) return;
+    for (const [name, value] of Object.entries(order.fields)) {
+      const field = form.elements.namedItem(name);
+      if (field && field.type !== 'hidden') field.value = value;
+    }
+    form.requestSubmit();
   };
 
   /* The connected account, behind the button in the page's head. */
@@ -171,7 +225,7 @@ const wallet = (() => {
     const status = account && await ask(`/portfolio/${account.address}/account`).catch(() => null);
     if (account?.address !== address()) return;
     part('status').textContent = status?.text ?? '';
-    part('kyc').hidden = part('admission').hidden = Boolean(status?.isAdmitted);
+    part('admission').hidden = Boolean(status?.isAdmitted);
     document.querySelector('.purse').textContent = `Wallet ${status?.dollars.slice(0, -3) ?? ''}`.trim();
     document.dispatchEvent(new Event('account'));
     showOwnView();
@@ -218,18 +272,22 @@ const wallet = (() => {
     }
   };
 
-  /** A refusal, with the way to admission if the account or its loan wallet lacks it. */
-  const withAdmission = async (place, account, error, { kind, clusters }, retry) => {
+  /** A refusal, with the way to what the account or its loan wallet lacks. */
+  const withRemedy = async (place, account, error, job, retry) => {
     if (error.problem === 'loan-wallet-not-admitted') {
-      const admit = () => ask('/test-account/loan-wallet', { address: account, cluster: Number(clusters) }).then(retry, (failure) => refuse(place, failure));
-      if (kycUrl) error.choices.push(['Ask my KYC provider', kycUrl]);
+      const cluster = Number(job.clusters), wish = { kind: 'loan-wallet', clusterId: cluster };
+      const admit = () => ask('/test-account/loan-wallet', { address: account, cluster }).then(retry, (failure) => refuse(place, failure));
       if (hasTestAccount) error.choices.push(['Admit my loan wallet', admit]);
+      else if (hasAdmissions) return new Halt('A loan wallet will hold your pledged shares. It must be admitted first, which costs nothing.', ['Admit my loan wallet', () => start(place, { kind: 'apply', wish, onDone: retry })]);
+      else if (kycUrl) error.choices.push(['Ask my KYC provider', kycUrl]);
     }
-    if (!FOR_INVESTORS.includes(kind)) return error;
-    const status = await ask(`/portfolio/${account}/account`).catch(() => null);
-    if (status?.isAdmitted !== false) return error;
-    if (kycUrl) error.choices.push(['Get admitted', kycUrl]);
-    if (hasTestAccount) error.choices.push(['Admit me as an investor', () => useFaucet(place, 'admission')]);
+    const status = isInvestment(job) && await ask(`/portfolio/${account}/account`).catch(() => null);
+    if (!status) return error;
+    if (!status.isAdmitted && hasTestAccount) error.choices.push(['Admit me as an investor', () => useFaucet(place, 'admission')]);
+    // A refusal for lack of money names the balance.
+    const lacksDollars = error.message.includes(status.dollars);
+    if (!status.isAdmitted || (lacksDollars && status.dollars === '$0.00')) return toChecklist(error, job);
+    if (lacksDollars) error.choices.push(['Add dollars', checklistOf(job)]);
     return error;
   };
 
@@ -329,46 +387,115 @@ const wallet = (() => {
       while (await newest() < block && performance.now() < until) await pause(POLL_MS);
     };
 
-    const named = (hash) => ['Transaction ', element('code', { className: 'hash', textContent: hash })];
+    const named = (hash) => (hash === NO_HASH ? [] : ['Transaction ', element('code', { className: 'hash', textContent: hash })]);
 
     const dismissal = (label) => element('button', { className: 'link', type: 'button', textContent: label, onclick: () => { attempt.isDismissed = true; } });
 
+    /** The contract's reason for refusing a batch; null if it would pass now. */
+    const obstacleOf = ({ calls }) => ask(`/portfolio/${owner}/obstacle?calls=${calls.map(({ to, data }) => `${to}:${data}`)}`)
+      .then(() => null, (error) => (error.problem === 'transaction-refused' ? error.message : null));
+
+    /** Returns the batch's id. */
+    const sendBatch = async (from, step) => {
+      const calls = step.calls.map(({ to, data }) => ({ to, data, value: '0x0' }));
+      const capabilities = step.paymaster ? { paymasterService: { url: location.origin + step.paymaster } } : {};
+      try {
+        return (await request('wallet_sendCalls', [{ version: '2.0.0', from, chainId: chain, atomicRequired: true, calls, capabilities }])).id;
+      } catch (error) {
+        if (NO_BATCH.includes(codeOf(error))) throw new Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', again({ batch: '' })]);
+        throw REASONS[codeOf(error)] ? error : await failureOfBatch(step, wordsOf(error));
+      }
+    };
+
+    const failureOfBatch = async (step, otherwise) => {
+      const obstacle = await obstacleOf(step);
+      if (obstacle) return new Halt(`It failed, and nothing was paid. ${obstacle}`);
+      return new Halt(otherwise, ...step.paymaster ? [['Pay the network fee myself', again({ batch: 'atomic' })]] : []);
+    };
+
+    /** NO_HASH while the batch waits, or if the wallet does not say. The server then searches the blocks. */
+    const hashOfBatch = async (step, id) => {
+      const asked = (provider ?? connectedProvider())?.request({ method: 'wallet_getCallsStatus', params: [id] });
+      const { status, receipts } = await Promise.race([asked, pause(PATIENCE_MS)]).catch(() => null) ?? {};
+      const hash = receipts?.at(-1)?.transactionHash;
+      if (status >= 400 && !hash) throw await failureOfBatch(step, 'Your wallet could not send it. Nothing was paid.');
+      return hash ?? NO_HASH;
+    };
+
+    /** The outcome of a batch's last call, with the results of the others, or with the reason of its failure. */
+    const outcomeOfBatch = async (step, last) => {
+      if (!last.hasSucceeded) return { ...last, text: await obstacleOf(step) ?? last.text };
+      const others = await Promise.all(step.calls.slice(0, -1).filter((call) => !call.isApproval)
+        .map(({ to, data }) => ask(`/portfolio/${owner}/transaction/${last.hash}?${new URLSearchParams({ to, data })}`).catch(() => ({}))));
+      return { ...last, text: [...new Set([...others, last].filter((one) => one.hasSucceeded).map(({ text }) => text))].join('\n') };
+    };
+
+    /** Signs in (ERC-4361) and asks the admission service for `job.wish`. It waits for all that needs no provider. */
+    const apply = async (from) => {
+      const { kind } = job.wish;
+      if (isTestAccount || !hasAdmissions) return useFaucet(place, kind);
+      const { nonce, message } = await ask('/admission/challenge', { ...job.wish, wallet: from, origin: location.origin });
+      say('signing', 'Sign in with your wallet. It costs nothing.');
+      const bytes = Array.from(new TextEncoder().encode(message), (byte) => byte.toString(16).padStart(2, '0'));
+      const signature = await request('personal_sign', [`0x${bytes.join('')}`, from]);
+      let { code, state, reason } = await ask('/admission/application', { nonce, signature });
+      if (kind === 'admission') stored(`application:${address()}`, code);
+      while (kind !== 'admission' && state === 'approved' && isShown()) {
+        say('sent', 'It is on its way to the network.');
+        await pause(2 * POLL_MS);
+        ({ state, reason } = await ask('/admission/status', { code }));
+      }
+      if (state === 'failed') throw new Halt(reason);
+      say('done', '');
+      return showAccount();
+    };
+
     /** What became of a step. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
-    const follow = async ({ to, data }, hash, { since, sender, nonce }) => {
-      const sentAt = performance.now();
+    const follow = async (step, hash, { since, sender, nonce, batchId }) => {
+      const sentAt = performance.now(), { to, data } = step.calls?.at(-1) ?? step;
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
+        if (batchId) hash = await hashOfBatch(step, batchId);
         const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`).catch(() => ({}));
         if (outcome.isCancelled) throw new Halt('You cancelled it in your wallet. Only the network fee was paid.');
-        if (outcome.block) return outcome;
+        if (outcome.block) return batchId ? outcomeOfBatch(step, outcome) : outcome;
         since = outcome.since ?? since;
-        if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && hash !== NO_HASH) {
+        if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && (batchId || hash !== NO_HASH)) {
           say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', [...named(hash), dismissal('Stop watching')]);
         }
         await pause(wait);
       }
-      throw new Halt(attempt.isDismissed && hash === NO_HASH ? 'Then nothing was sent.' : 'The network has not confirmed it. Look in your wallet before you send it again: it can still happen.');
+      throw new Halt(attempt.isDismissed && hash === NO_HASH && !batchId ? 'Then nothing was sent.' : 'The network has not confirmed it. Look in your wallet before you send it again: it can still happen.');
     };
 
     /** Signs step after step; returns the last one's outcome. */
     const signSteps = async (from) => {
       const query = new URLSearchParams({ clusters: job.clusters ?? '', ...job.fields, ...await job.prepare?.(owner) });
       const seen = new Set();
+      if (!isTestAccount) {
+        query.set('signer', from);
+        query.set('batch', job.batch ?? await batchMode(provider, from));
+      }
       for (let last = null, outcome = { block: 0 }; ;) {
         const step = await ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
-          throw await withAdmission(place, owner, error, job, again());
+          throw await withRemedy(place, owner, error, job, again());
         });
         // A wallet that answers an earlier attempt late must not get a second transaction.
         if (!isShown()) return null;
         if (step.data === last?.data && step.to === last.to && !step.isApproval) throw new Halt('The server does not see your last transaction yet. Try again in a moment.');
+        if (step.missingFee && !job.paysElsewhere) {
+          throw new Halt(step.missingFee, ['Get ready', checklistOf(job)], ['My wallet pays it another way', again({ paysElsewhere: true })]);
+        }
         // The first review covers the later steps, unless they bring a new warning.
         if ((!last && !job.earlier) || !step.risks.every((risk) => seen.has(risk))) await review(step);
         for (const risk of step.risks) seen.add(risk);
         const newest = await ask(`/portfolio/${from}/newest-block`);
-        say('signing', isTestAccount ? 'Signing.' : `${step.action}\nCheck this in your wallet and sign. Nothing is sent before you do.`);
-        const watch = { since: Math.max(newest.block, outcome.block), sender: from, nonce: newest.nonce };
+        say('signing', isTestAccount ? 'Signing.' : `${step.action}\n${step.paymaster ? 'The platform pays the network fee. ' : ''}Check this in your wallet and sign. Nothing is sent before you do.`);
+        const isBatch = step.paymaster || step.calls.length > 1;
+        const watch = { since: Math.max(newest.block, outcome.block), sender: isBatch ? '' : from, nonce: newest.nonce };
         const remember = (hash) => underWay({ step, hash, watch, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
         remember(NO_HASH);
-        const hash = await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
+        if (isBatch) watch.batchId = await sendBatch(from, step);
+        const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
         remember(hash);
         attempts.set(place, attempt);
         job.onSent?.();
@@ -399,7 +526,7 @@ const wallet = (() => {
 
     /** Shows what became of a step from before a reload. Later steps are not sent unasked. */
     const resume = async ({ step, hash, watch }) => {
-      say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.action}`, hash === NO_HASH ? [dismissal('I did not sign it')] : [...named(hash), dismissal('Stop watching')]);
+      say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.action}`, hash === NO_HASH && !watch.batchId ? [dismissal('I did not sign it')] : [...named(hash), dismissal('Stop watching')]);
       const outcome = await follow(step, hash, watch);
       const text = step.isApproval ? 'Only the approval was sent, which moves no money. Start again to go on.'
         : `${outcome.text}${step.hasMore ? '\nThe steps after it were not sent.' : ''}`;
@@ -412,7 +539,7 @@ const wallet = (() => {
         await resume(job.resumed);
         return;
       }
-      const found = findWallet(again());
+      const found = findWallet(again(), job);
       ({ provider } = found);
       isTestAccount = found === testAccount;
       say('asking', isTestAccount ? 'One moment.' : 'Looking at your wallet. It may ask you to connect.');
@@ -432,6 +559,11 @@ const wallet = (() => {
       }
       const from = signerAmong(accounts);
       await checkNetwork();
+      if (job.kind === 'apply') {
+        await apply(from);
+        await job.onDone();
+        return;
+      }
       const outcome = await signSteps(from);
       if (!outcome) return;
       const links = job.kind === 'rent' && outcome.lease ? [[`Open lease ${outcome.lease}`, `/lease/${outcome.lease}`]] : [];
@@ -484,6 +616,7 @@ const wallet = (() => {
 
   addEventListener('load', () => {
     showOwnView();
+    resumeOrder();
     const resumed = underWay();
     if (!resumed?.watch || Date.now() - resumed.at > GIVE_UP_MS) return;
     const part = resumed.path === location.pathname && document.getElementById(resumed.anchor);
@@ -492,5 +625,9 @@ const wallet = (() => {
   });
   showAccount();
 
-  return { Halt, address, ask, begin, element, fieldsOf, isBusy, pause, refuse, show, stored, wordsOf };
+  return {
+    Halt, address, ask, batchMode, begin, element, fieldsOf, hasAdmissions, isBusy, pause, refuse, short, show, stored, withDays, wordsOf,
+    hasWallet: () => browserWallets().length > 0,
+    isTestAccount: () => stored('account')?.wallet === testAccount.id,
+  };
 })();

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from rackstream.chain.explain import Reverts
+from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.features.clusters.governance import Exclusion, ProposalState
 
 EXCLUSIONS: Final = {
@@ -47,7 +47,7 @@ REVERTS: Final[Reverts] = {
         " than it owes only if lenders enforce a default."
     ),
     "Auction_NotAttested": "{bidder} cannot bid: it was reported lost, or the cluster is older and"
-    " takes bids only from admitted investors.",
+    " takes bids only from admitted investors. " + HOW_TO_APPLY,
     "Auction_BidTooLow": "The bid is {bidUsd6}; the minimum is {minimumUsd6}.",
     "Auction_TooEarly": "This is possible from {fromAt}.",
     "Auction_TooLate": "This was possible until {untilAt}.",

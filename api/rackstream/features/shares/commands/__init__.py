@@ -1,8 +1,9 @@
-"""`rackstream share`, `investor`, `pledge` and `legal-order`."""
+"""`rackstream share`, `investor`, `application`, `pledge` and `legal-order`."""
 
+from rackstream.features.shares.commands.applications import application
 from rackstream.features.shares.commands.investors import investor
 from rackstream.features.shares.commands.orders import legal_order
 from rackstream.features.shares.commands.pledges import pledge
 from rackstream.features.shares.commands.shares import share
 
-__all__ = ["investor", "legal_order", "pledge", "share"]
+__all__ = ["application", "investor", "legal_order", "pledge", "share"]

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import Wallet
+from rackstream.kit.cli.options import Function, Wallet
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -15,35 +15,64 @@ if TYPE_CHECKING:
 
 investor = Noun("investor", "Admit wallets as investors, so that they can receive shares.")
 
+_NO_INVESTOR = "--investor-id is required, or --reference and --salt"
+
+_ATTESTATION_OPTIONS = (
+    click.option(
+        "--investor-id",
+        metavar="HEX",
+        help="The investor's id, 16 bytes. Or use --reference and --salt.",
+    ),
+    click.option(
+        "--reference", help="The provider's reference for the investor; hashed with --salt."
+    ),
+    click.option(
+        "--salt",
+        help="The provider's secret. The same salt and reference give the same investor id.",
+    ),
+    click.option(
+        "--country", type=click.IntRange(1, 999), required=True, help="ISO 3166-1 number, as 528."
+    ),
+    click.option(
+        "--class",
+        "investor_class",
+        type=click.Choice(["retail", "professional", "institution"]),
+        required=True,
+        help="Class of investor. A share can have a lock-up for each.",
+    ),
+    click.option(
+        "--days",
+        type=click.IntRange(1, 3_650),
+        default=365,
+        show_default=True,
+        help="How long the attestation is valid.",
+    ),
+)
+
+
+def attestation_options(function: Function) -> Function:
+    for option in reversed(_ATTESTATION_OPTIONS):
+        function = option(function)
+    return function
+
+
+def given_investor_id(
+    investor_id: str | None, reference: str | None, salt: str | None
+) -> bytes | None:
+    """The id that `attestation_options` name, if any."""
+    from rackstream.domain.signing.codec import parse_hex
+    from rackstream.features.shares.contract import investor_id_of
+
+    if investor_id is not None:
+        return parse_hex(investor_id, "investor id", 16)
+    if reference is not None and not (reference and salt):
+        raise click.UsageError(_NO_INVESTOR)
+    return investor_id_of(reference, salt) if reference and salt else None
+
 
 @investor.sends("admit", signer="a KYC provider")
 @click.option("--wallet", type=Wallet(), required=True, help="The investor's wallet.")
-@click.option(
-    "--investor-id",
-    metavar="HEX",
-    help="The investor's id, 16 bytes. Or use --reference and --salt.",
-)
-@click.option("--reference", help="The provider's reference for the investor; hashed with --salt.")
-@click.option(
-    "--salt", help="The provider's secret. The same salt and reference give the same investor id."
-)
-@click.option(
-    "--country", type=click.IntRange(1, 999), required=True, help="ISO 3166-1 number, as 528."
-)
-@click.option(
-    "--class",
-    "investor_class",
-    type=click.Choice(["retail", "professional", "institution"]),
-    required=True,
-    help="Class of investor. A share can have a lock-up for each.",
-)
-@click.option(
-    "--days",
-    type=click.IntRange(1, 3_650),
-    default=365,
-    show_default=True,
-    help="How long the attestation is valid.",
-)
+@attestation_options
 @click.option("--renew", is_flag=True, help="Attest again even if the wallet is admitted.")
 async def admit(
     run: Run,
@@ -57,16 +86,13 @@ async def admit(
     renew: bool,
 ) -> None:
     """Attest to which investor a wallet belongs, so that it can receive shares."""
-    from rackstream.domain.signing.codec import parse_hex, to_hex
+    from rackstream.domain.signing.codec import to_hex
     from rackstream.features.shares import contract, messages, plans, reader
     from rackstream.formatting import SECONDS_A_DAY
 
-    if investor_id is not None:
-        person = parse_hex(investor_id, "investor id", 16)
-    elif reference and salt:
-        person = contract.investor_id_of(reference, salt)
-    else:
-        raise click.UsageError("--investor-id is required, or --reference and --salt")
+    person = given_investor_id(investor_id, reference, salt)
+    if person is None:
+        raise click.UsageError(_NO_INVESTOR)
     group = contract.InvestorClass[investor_class.upper()]
     attestation = await reader.new_attestation(
         run.platform, wallet, person, country, group, days * SECONDS_A_DAY

@@ -1,0 +1,1 @@
+"""The admission service: takes investors' applications, and admits those that are approved."""

@@ -1,0 +1,65 @@
+"""`rackstream admissions`: the admission service, configured by RACKSTREAM_ADMISSIONS_…
+
+Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
+"""
+
+from __future__ import annotations
+
+import secrets
+import sys
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+from rackstream.admissions.app import create_app
+from rackstream.admissions.service import Admissions
+from rackstream.chain import deployments
+from rackstream.errors import ConfigurationError
+from rackstream.service.web import request_log
+from rackstream.service.web.server import listen, serve
+from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
+from rackstream.settings import AdmissionsSettings
+from rackstream.store.embedded import database_of
+
+_MIN_TOKEN_LENGTH: Final = 32
+
+
+def main() -> int:
+    parser = service_parser("admissions", AdmissionsSettings)
+    parser.parse_args()
+    settings = load_settings(parser, AdmissionsSettings)
+    request_log.configure(settings.log_level)
+    return exit_status(lambda: _serve(settings))
+
+
+def _serve(settings: AdmissionsSettings) -> int:
+    signer, token = settings.signer(settings.chain_id), _token(settings.token_file)
+    deployment = deployments.load(settings.deployments_dir, settings.chain_id)
+    with (
+        closing(listen(settings.host, settings.port)) as listening,
+        database_of(settings.database_url, settings.data_dir, "admissions") as url,
+    ):
+        service = Admissions(settings, signer, deployment, url, clock_of(settings))
+        return serve(lambda failed: create_app(service, failed, token), listening)
+
+
+def _token(path: Path) -> str:
+    """Read the provider's token, or create it. Raises ConfigurationError."""
+    try:
+        if not path.exists():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch(mode=0o600)
+            path.write_text(secrets.token_urlsafe(32))
+        token = path.read_text(errors="replace").strip()
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be used: {error.strerror}") from error
+    if len(token) < _MIN_TOKEN_LENGTH:
+        raise ConfigurationError(
+            f"the token in {path} has {len(token)} characters, and needs {_MIN_TOKEN_LENGTH}."
+            " Delete the file to get a new one"
+        )
+    return token
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,216 @@
+"""The admission service's routes. `rackstream web` passes visitors' requests on to `/v1/public`."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from typing import Annotated, Final, Literal, TypeVar
+
+from fastapi import APIRouter, Depends, FastAPI, Request, Response
+from fastapi.responses import JSONResponse
+from fastapi.security import HTTPAuthorizationCredentials, HTTPBearer
+from pydantic import Field, ValidationError
+
+from rackstream.admissions.decisions import Approval
+from rackstream.admissions.service import Admissions
+from rackstream.admissions.sign_in import Wish
+from rackstream.domain.signing.codec import parse_address
+from rackstream.errors import BadApiKey, InvalidInput, NotStarted, Overloaded
+from rackstream.features.shares.contract import InvestorClass
+from rackstream.schemas import Account, BigInteger, Model
+from rackstream.service.metrics import CONTENT_TYPE
+from rackstream.service.web.application import get_livez, make_app, running
+from rackstream.service.web.openapi import documents, read_body
+from rackstream.service.web.rate_limit import BURST_SECONDS, Allowance, client_ip
+from rackstream.store.investors.applications import Application, Kind, State
+from rackstream.types import UINT32_MAX
+
+_MAX_BODY_BYTES: Final = 32_768
+_PER_SECOND: Final = 5
+
+_Body = TypeVar("_Body", bound=Model)
+_Code = Annotated[str, Field(pattern="^[0-9a-f]{20}$")]
+
+
+class WishBody(Model):
+    kind: Kind
+    wallet: Account
+    cluster_id: int = Field(0, ge=0, le=UINT32_MAX)
+    origin: str
+
+
+class SignedBody(Model):
+    nonce: str
+    signature: str = Field(pattern="^0x([0-9a-fA-F]{2})*$")
+
+
+class CodeBody(Model):
+    code: _Code
+
+
+class ApprovalBody(Model):
+    investor_id: str | None = Field(
+        None, pattern="^0x[0-9a-fA-F]{32}$", description="Default: the wallet's investor."
+    )
+    country: int = Field(ge=1, le=999, description="ISO 3166-1 number.")
+    investor_class: Literal["retail", "professional", "institution"]
+    days: int = Field(365, ge=1, le=3_650)
+    add_wallet: bool = Field(False, description="Allows a further wallet of an investor.")
+    reinstate: bool = Field(False, description="Allows an investor or wallet that was revoked.")
+
+
+class ApplicationModel(Model):
+    code: str
+    kind: Kind
+    wallet: Account
+    state: State
+    created_at: int
+    reason: str | None = Field(description="Why it failed.")
+    investor_id: str | None = Field(description="As approved; before that, the wallet's investor.")
+    expires_at: int | None
+
+
+class OwnApplication(Model):
+    code: str
+    state: State
+    reason: str | None
+    check_url: str | None
+
+
+class Terms(Model):
+    admit_all: bool
+    faucet_usd6: BigInteger
+
+
+def _service(request: Request) -> Admissions:
+    service: Admissions = request.app.state.service
+    if not service.is_started:
+        raise NotStarted("not connected yet")
+    return service
+
+
+async def _limit(request: Request) -> None:
+    allowance, ip = request.app.state.allowance, client_ip(request.scope)
+    if allowance.wait_seconds(ip):
+        most = _PER_SECOND * BURST_SECONDS
+        raise Overloaded("requests from this IP address", most + 1, most)
+    allowance.use(ip)
+
+
+async def _authorise(
+    request: Request,
+    given: Annotated[HTTPAuthorizationCredentials | None, Depends(HTTPBearer(auto_error=False))],
+) -> None:
+    if not (given and secrets.compare_digest(given.credentials.encode(), request.app.state.token)):
+        raise BadApiKey("this needs the provider's token, which is in the service's TOKEN_FILE")
+
+
+public = APIRouter(prefix="/v1/public", dependencies=[Depends(_limit)], include_in_schema=False)
+provider = APIRouter(
+    prefix="/v1/applications", dependencies=[Depends(_authorise)], tags=["provider"]
+)
+operations = APIRouter(tags=["operations"])
+
+
+def create_app(
+    service: Admissions, on_failure: Callable[[BaseException], None], token: str
+) -> FastAPI:
+    """The application; it runs `service` while it is up. `token` authorises the provider."""
+    app = make_app(
+        lifespan=running(service.run, on_failure),
+        title="Rackstream admissions",
+        summary="Lets a KYC provider decide investors' applications.",
+        routers=(public, provider, operations),
+    )
+    app.state.service, app.state.token = service, token.encode()
+    app.state.allowance = Allowance(_PER_SECOND)
+    return app
+
+
+async def _body(request: Request, model: type[_Body]) -> _Body:
+    """FastAPI's own parser would read a stranger's body of any size."""
+    try:
+        return model.model_validate_json(await read_body(request, _MAX_BODY_BYTES))
+    except ValidationError as error:
+        first = error.errors()[0]
+        raise InvalidInput(f"{''.join(map(str, first['loc'])) or 'body'}: {first['msg']}") from None
+
+
+def _own(service: Admissions, application: Application) -> OwnApplication:
+    url = service.check_url and service.check_url.replace("{code}", application.code)
+    return OwnApplication.from_record(application, check_url=url)
+
+
+@public.post("/terms")
+async def post_terms(request: Request) -> Terms:
+    return Terms.from_record(_service(request))
+
+
+@public.post("/challenge")
+async def post_challenge(request: Request) -> dict[str, str]:
+    body = await _body(request, WishBody)
+    wish = Wish(body.kind, parse_address(body.wallet, "wallet"), body.cluster_id)
+    message = _service(request).sign_in.challenge(wish, body.origin)
+    return {"nonce": message.nonce, "message": message.prepare_message()}
+
+
+@public.post("/application")
+async def post_application(request: Request) -> OwnApplication:
+    service, body = _service(request), await _body(request, SignedBody)
+    wish = await service.sign_in.verify(body.nonce, bytes.fromhex(body.signature[2:]))
+    return _own(service, await service.decisions.apply(wish, client_ip(request.scope)))
+
+
+@public.post("/status")
+async def post_status(request: Request) -> OwnApplication:
+    """The code is the applicant's secret, so it is not in the path, which proxies log."""
+    service, body = _service(request), await _body(request, CodeBody)
+    return _own(service, await service.decisions.get(body.code))
+
+
+@provider.get("", summary="Applications for admission, oldest first")
+async def get_applications(
+    request: Request, state: State | None = None, since: Annotated[int, Field(ge=0, le=2**40)] = 0
+) -> list[ApplicationModel]:
+    """`since` is a Unix second. A pending application with an `investorId` is a renewal."""
+    service, models = _service(request), []
+    for one in await service.store.find(kind="admission", since=since, state=state):
+        known = (
+            None if one.investor_id else await service.platform.identity.attestation_of(one.wallet)
+        )
+        models.append(ApplicationModel.from_record(one, investor_id=(known or one).investor_id))
+    return models
+
+
+@provider.post("/{code}/approval", summary="Approve an application")
+async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> ApplicationModel:
+    """The answer comes when the approval is stored. The service then sends the admission."""
+    investor_id = bytes.fromhex(body.investor_id[2:]) if body.investor_id else None
+    group = InvestorClass[body.investor_class.upper()]
+    approval = Approval(
+        investor_id, body.country, group, body.days, body.add_wallet, body.reinstate
+    )
+    return ApplicationModel.from_record(await _service(request).decisions.approve(code, approval))
+
+
+@provider.post("/{code}/rejection", summary="Reject an application")
+async def post_rejection(request: Request, code: _Code) -> ApplicationModel:
+    return ApplicationModel.from_record(await _service(request).decisions.reject(code))
+
+
+operations.get("/livez", summary="Whether the process lives")(get_livez)
+
+
+@operations.get("/readyz", summary="Whether the service can admit", responses={503: {}})
+async def get_readyz(request: Request) -> Response:
+    service: Admissions = request.app.state.service
+    failures = await service.failures()
+    content = {"isReady": not failures, "provider": service.address, "failures": failures}
+    return JSONResponse(content, status_code=503 if failures else 200)
+
+
+@operations.get(
+    "/metrics", summary="Prometheus", responses=documents("text/plain"), response_class=Response
+)
+async def get_metrics(request: Request) -> Response:
+    return Response(request.app.state.service.metrics.text(), media_type=CONTENT_TYPE)

@@ -1,0 +1,208 @@
+"""Takes applications and decides them.
+
+On chain, a newer attestation overrides a revocation. So each decision reads one block, and dates
+its attestation with that block's time. A revocation that it did not see then makes it void.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections import Counter
+from dataclasses import dataclass, replace
+from typing import Final
+
+from rackstream.admissions.sign_in import Wish
+from rackstream.chain.platform import Platform
+from rackstream.clock import Clock
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import Conflict, NotAuthorised, NotFound
+from rackstream.features.share_loans.plans.context import ShareLoanContext
+from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.store.investors.applications import Application, ApplicationStore
+
+_PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
+"""An application without a decision is deleted after this time."""
+
+_MAX_WALLETS: Final = 16
+"""With this many, only the provider adds a loan wallet. An investor can ever have 32, and a thief
+who used them up would leave no room for a replacement wallet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Approval:
+    """A KYC provider's decision. Without `investor_id`, the wallet keeps its investor."""
+
+    investor_id: bytes | None
+    country: int
+    investor_class: int
+    days: int = 365
+    add_wallet: bool = False
+    reinstate: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """Applications in a day: of each kind, from one IP address, and for test dollars."""
+
+    of_kind: int
+    from_ip: int
+    for_dollars: int
+
+
+class Decisions:
+    """The only writer of new and pending applications. It handles one at a time."""
+
+    def __init__(
+        self,
+        platform: Platform,
+        store: ApplicationStore,
+        clock: Clock,
+        limits: Limits,
+        *,
+        admits_all: bool,
+    ) -> None:
+        self._platform = platform
+        self._store = store
+        self._clock = clock
+        self._limits = limits
+        self._admits_all = admits_all
+        self._turn = asyncio.Lock()
+        self._day, self._by_ip = 0, Counter[str]()
+
+    async def get(self, code: str) -> Application:
+        for application in await self._store.find(code=code):
+            return application
+        raise NotFound("there is no application with this code", value=code)
+
+    async def apply(self, wish: Wish, ip: str) -> Application:
+        """Store a new application, or return the wallet's open one. Raises Conflict."""
+        async with self._turn:
+            now = self._clock.now()
+            await self._store.delete_pending(now - _PENDING_SECONDS)
+            new = Application(secrets.token_hex(10), wish.kind, wish.wallet, wish.wallet, now)
+            if wish.kind == "loan-wallet":
+                new = await self._for_loan_wallet(new, wish.cluster_id)
+            for earlier in await self._store.find(wallet=wish.wallet, kind=wish.kind):
+                if earlier.recipient == new.recipient and earlier.state in ("pending", "approved"):
+                    return earlier
+            await self._check_limits(new, ip)
+            if wish.kind == "dollars":
+                new = replace(new, state="approved")
+            elif wish.kind == "admission" and self._admits_all:
+                new = await self._for_test(new)
+            await self._store.save(new)
+            self._by_ip[ip] += 1
+            return new
+
+    async def approve(self, code: str, approval: Approval) -> Application:
+        """Raises NotFound or Conflict. The approval is stored when this returns."""
+        async with self._turn:
+            approved = await self._approved(await self._pending(code), approval)
+            await self._store.save(approved)
+            return approved
+
+    async def reject(self, code: str) -> Application:
+        """Raises NotFound or Conflict."""
+        async with self._turn:
+            rejected = replace(await self._pending(code), state="rejected")
+            await self._store.save(rejected)
+            return rejected
+
+    async def _pending(self, code: str) -> Application:
+        application = await self.get(code)
+        if application.state != "pending":
+            raise Conflict(f"this application is already {application.state}", value=code)
+        return application
+
+    async def _check_limits(self, new: Application, ip: str) -> None:
+        if self._day != (today := new.created_at // SECONDS_A_DAY):
+            self._day, self._by_ip = today, Counter()
+        recent = await self._store.find(kind=new.kind, since=new.created_at - SECONDS_A_DAY)
+        if new.kind == "dollars":
+            if not self._limits.for_dollars:
+                raise NotAuthorised("this platform gives no test dollars")
+            if any(other.wallet == new.wallet and other.state != "failed" for other in recent):
+                raise Conflict("this wallet already got test dollars: try again tomorrow")
+            if len(recent) >= self._limits.for_dollars:
+                raise Conflict("today's test dollars are used up: try again tomorrow")
+        if len(recent) >= self._limits.of_kind or self._by_ip[ip] >= self._limits.from_ip:
+            raise Conflict("there were too many applications today: try again tomorrow")
+
+    async def _approved(self, application: Application, approval: Approval) -> Application:
+        identity, block = self._platform.identity, await self._platform.client.block()
+        known = await identity.attestation_of(application.wallet, block=block.number)
+        investor_id = approval.investor_id or (known.investor_id if known else None)
+        if investor_id is None:
+            raise Conflict("this wallet is new, so the approval must name its investor")
+        if known and known.investor_id != investor_id:
+            raise Conflict(f"this wallet belongs to investor {to_hex(known.investor_id)} for good")
+        wallets = await identity.wallets_of(investor_id, block=block.number)
+        attested = [await identity.attestation_of(one, block=block.number) for one in wallets]
+        revoked_at = await identity.read("investorRevokedAt", investor_id, block=block.number)
+        # A revocation sets `expires_at` to 0.
+        is_revoked = bool(revoked_at or wallets) and not any(
+            one and one.expires_at for one in attested
+        )
+        if (is_revoked or (known and not known.expires_at)) and not approval.reinstate:
+            raise Conflict("this investor or wallet was revoked: admit it again with --reinstate")
+        others = wallets or await self._store.find(investor_id=investor_id, state="approved")
+        if others and not known and not approval.add_wallet:
+            raise Conflict(
+                "this investor has another wallet, whose shares a recovery can move to this one."
+                " If you have checked that both have the same owner, approve with --add-wallet"
+            )
+        issued_at = max(block.time, revoked_at + 1, known.issued_at + 1 if known else 0)
+        return replace(
+            application,
+            state="approved",
+            investor_id=investor_id,
+            country=approval.country,
+            investor_class=approval.investor_class,
+            issued_at=issued_at,
+            expires_at=issued_at + approval.days * SECONDS_A_DAY,
+        )
+
+    async def _for_test(self, new: Application) -> Application:
+        """Approve without a check. An application that needs the provider stays pending."""
+        if known := await self._platform.identity.attestation_of(new.wallet):
+            approval = Approval(None, known.country, known.investor_class)
+        else:
+            investor_id = investor_id_of(new.wallet, "test account")
+            approval = Approval(investor_id, TEST_COUNTRY, InvestorClass.PROFESSIONAL)
+        try:
+            return await self._approved(new, approval)
+        except Conflict:
+            return new
+
+    async def _for_loan_wallet(self, new: Application, cluster_id: int) -> Application:
+        """Approve a copy of the owner's attestation. Only ShareLoans controls a loan wallet."""
+        context = await ShareLoanContext.open(self._platform, new.wallet)
+        loan = await context.loan_id(cluster_id)
+        identity, block = self._platform.identity, await self._platform.client.block()
+        wallet = await context.contract.wallet_of(loan)
+        holder = await context.contract.holder_of(loan, block=block.number)
+        own = await identity.attestation_of(new.wallet, block=block.number)
+        known = await identity.attestation_of(wallet, block=block.number)
+        if holder != new.wallet or own is None or own.expires_at <= block.time:
+            raise Conflict("only an admitted wallet that is not frozen can have a loan wallet")
+        if known and not known.expires_at:
+            raise Conflict("this loan wallet was revoked: only your KYC provider can admit it")
+        if known and replace(known, wallet=own.wallet, issued_at=own.issued_at) == own:
+            raise Conflict("this loan wallet is already admitted")
+        # In this order, a wallet that is admitted meanwhile is not missed.
+        unsent = await self._store.find(investor_id=own.investor_id, state="approved")
+        wallets = {*(one.recipient for one in unsent), *await identity.wallets_of(own.investor_id)}
+        if wallet not in wallets and len(wallets) >= _MAX_WALLETS:
+            raise Conflict(f"you have {len(wallets)} wallets: only your KYC provider can add more")
+        return replace(
+            new,
+            state="approved",
+            recipient=wallet,
+            investor_id=own.investor_id,
+            country=own.country,
+            investor_class=own.investor_class,
+            issued_at=block.time,
+            expires_at=own.expires_at,
+        )

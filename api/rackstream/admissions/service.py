@@ -1,0 +1,225 @@
+"""The admission service: its parts, and the loop that sends approved applications.
+
+An approval is stored before it is confirmed, and a transaction before it is sent. An application
+stays approved until its transaction is final. So a process that is killed loses nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from typing import Final
+
+import structlog
+from eth_account.messages import encode_typed_data
+
+from rackstream.admissions.decisions import Decisions, Limits
+from rackstream.admissions.sign_in import SignIn
+from rackstream.chain.client import ChainClient, depth_of
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.explain import explain
+from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
+from rackstream.chain.roles import KYC_PROVIDER_ROLE
+from rackstream.chain.simulation import simulate
+from rackstream.chain.views import Attestation
+from rackstream.clock import Clock
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import ChainError, ConfigurationError, ContractReverted, Unavailable
+from rackstream.features.platform.plans import TEST_DOLLARS_USD6, mint
+from rackstream.features.shares.contract import attestation_message, attestation_struct
+from rackstream.formatting import UNIT
+from rackstream.service.health import common_failures, watch_health
+from rackstream.service.lifecycle import identity_of, run_service, watch_nodes
+from rackstream.service.metrics import SendingMetrics
+from rackstream.service.transactions.balance import (
+    BalanceForecaster,
+    PlannedDay,
+    planned,
+    watch_balance,
+)
+from rackstream.service.transactions.sender import Call, Sender
+from rackstream.service.transactions.signers import LocalSigner
+from rackstream.settings import AdmissionsSettings
+from rackstream.store.database import Database
+from rackstream.store.investors.applications import Application, ApplicationStore
+from rackstream.store.records import record_of
+from rackstream.store.transactions import TransactionState, TransactionStore
+
+_log = structlog.get_logger(__name__)
+
+_TEMPORARY: Final = ("IdentityRegistry_IssuedInFuture", "IdentityRegistry_NotAProvider")
+"""After these refusals, an approval waits instead of failing."""
+
+
+class Metrics(SendingMetrics):
+    def __init__(self) -> None:
+        super().__init__("rackstream_admissions")
+        self._gas = self._summary("rackstream_admissions_gas", "Gas of mined transactions.", "kind")
+
+    def paid(self, purpose: str, gas: int, wei: int) -> None:
+        self._gas.labels(purpose).observe(gas)
+
+
+async def _planned_day() -> PlannedDay:
+    # `attest` in tests/gas/ledger.json.
+    return PlannedDay("20 admissions", [planned(20, 120_000, 500)])
+
+
+class Admissions:
+    """Raises ConfigurationError if the settings give away admissions or dollars with real money."""
+
+    def __init__(
+        self,
+        settings: AdmissionsSettings,
+        signer: Signer,
+        deployment: Deployment,
+        database_url: str,
+        clock: Clock,
+    ) -> None:
+        if (settings.admit_all or settings.faucet_day_usd) and not deployment.is_test_money:
+            raise ConfigurationError(
+                f"{settings.prefix}ADMIT_ALL and {settings.prefix}FAUCET_DAY_USD need test money,"
+                f" and chain {deployment.chain_id} has a real stablecoin"
+            )
+        self._settings, self._signer, self._clock = settings, signer, clock
+        self.address = signer.address
+        self.check_url, self.admit_all = settings.check_url, settings.admit_all
+        self.metrics = Metrics()
+        self._client = client = ChainClient(
+            *settings.rpc_urls, chain_id=deployment.chain_id, origin=deployment.origin
+        )
+        self.metrics.watch_chain(client)
+        self.platform = Platform(client, deployment)
+        self._database = Database(database_url)
+        self._transactions = TransactionStore(self._database)
+        self.store = ApplicationStore(self._database)
+        self.sign_in = SignIn(client, settings.origins)
+        day_usd6 = settings.faucet_day_usd * UNIT
+        self.faucet_usd6 = min(TEST_DOLLARS_USD6, day_usd6)
+        gifts = day_usd6 and day_usd6 // self.faucet_usd6
+        limits = Limits(settings.day_applications, settings.ip_applications, gifts)
+        self.decisions = Decisions(
+            self.platform, self.store, clock, limits, admits_all=settings.admit_all
+        )
+        self._balance = BalanceForecaster(
+            client=client,
+            account=self.address,
+            transactions=self._transactions,
+            plan=_planned_day,
+            max_fee_per_gas=settings.max_fee_per_gas,
+        )
+        self._sender = Sender(
+            account=LocalSigner(signer),
+            client=client,
+            clock=clock,
+            store=self._transactions,
+            metrics=self.metrics,
+            max_fee_per_gas=settings.max_fee_per_gas,
+            on_unpaid=self._balance.is_doubted.set,
+        )
+        self.is_started = False
+        self._missing_rights: dict[str, str] = {}
+
+    async def run(self) -> None:
+        """Work until cancelled. Raises ConfigurationError if retrying cannot help."""
+        loops = {
+            "applications": self._keep_sending,
+            "health": lambda: watch_health(self.failures, self.metrics),
+            "nodes": lambda: watch_nodes(self._client, self._check_rights),
+            "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
+        }
+        try:
+            await run_service(
+                start=self.start, loops=loops, metrics=self.metrics, lock=self._database.lock
+            )
+        finally:
+            await self.close()
+
+    async def start(self) -> None:
+        await self._client.connect()
+        await self._database.open()
+        contract = self.platform.deployment.contracts["IdentityRegistry"]
+        await self._database.bind(await identity_of(self._client, self.address, contract))
+        await self._check_rights()
+        self.is_started = True
+
+    async def close(self) -> None:
+        await self._client.close()
+        await self._database.close()
+
+    async def failures(self) -> dict[str, str]:
+        """The problems that keep the service from working now, by subject."""
+        if not self.is_started:
+            return {"start": "not connected yet"}
+        folder = self._settings.data_dir
+        found = await common_failures(self._client, self._database, self._balance, folder)
+        return found | self._missing_rights
+
+    async def _check_rights(self) -> None:
+        missing = {}
+        if not await self.platform.authority.has_role(KYC_PROVIDER_ROLE, self.address):
+            missing["role"] = f"{self.address} is not a KYC provider: the admin can make it one"
+        if self.faucet_usd6:
+            allowed = await self.platform.contract("TestUsd").read("minterAllowance", self.address)
+            if allowed < self.faucet_usd6:
+                missing["faucet"] = f"the deployer must run `rackstream dev minter {self.address}`"
+        self._missing_rights = missing
+
+    async def _keep_sending(self) -> None:
+        while True:
+            try:
+                await self.send_approved()
+            except (Unavailable, ChainError) as error:
+                _log.warning("approvals are delayed", reason=error.message)
+            await asyncio.sleep(self._settings.poll_seconds)
+
+    async def send_approved(self) -> None:
+        """Take one step with the approved applications, oldest first."""
+        await self._sender.record_outcomes()
+        for application in await self.store.find(state="approved"):
+            if await self._advance(application):
+                return
+
+    async def _advance(self, application: Application) -> bool:
+        """Returns whether the application's transaction is waiting to be mined."""
+        purpose, refusal = f"{application.kind}/{application.code}", None
+        step = await self._step(application)
+        is_loan_wallet = application.kind == "loan-wallet"
+        try:
+            # The contract does not know that a loan wallet depends on its owner's wallet.
+            if is_loan_wallet and not await self.platform.identity.can_receive(application.wallet):
+                refusal = "The owner of this loan wallet is no longer admitted."
+            else:
+                await simulate(self.platform, [step], self.address)
+        except ContractReverted as revert:
+            if revert.name in _TEMPORARY:
+                return False
+            refusal = explain(revert).sentence
+        # Read after the simulation, which also fails if the transaction has just been mined.
+        await self._sender.refresh_outcomes(purpose)
+        sent = await self._transactions.of(purpose)
+        for one in sent:
+            if one.state is TransactionState.MINED and one.block_number is not None:
+                depth = await depth_of(self._client, self._settings.depth)
+                if one.block_number + depth <= (await self._client.block()).number:
+                    await self.store.save(replace(application, state="done"))
+                return False
+        if refusal is None or any(one.state is TransactionState.PENDING for one in sent):
+            assert step.to is not None
+            await self._sender.advance(Call(purpose, step.to, step.data, is_once=True))
+            return refusal is None
+        await self.store.save(replace(application, state="failed", reason=refusal))
+        _log.warning("approval failed", wallet=application.recipient, reason=refusal)
+        return False
+
+    async def _step(self, application: Application) -> Step:
+        wallet, identity = application.recipient, self.platform.identity
+        if application.kind == "dollars":
+            return (await mint(self.platform, self.address, wallet, self.faucet_usd6)).steps[0]
+        struct = attestation_struct(record_of(Attestation, application, wallet=wallet))
+        typed = attestation_message(self.platform.chain_id, identity.address, struct)
+        message = encode_typed_data(full_message=typed)
+        signature = self._signer.sign(keccak256(b"\x19\x01" + message.header + message.body))
+        return identity.step("attest", struct, self.address, signature, text="")

@@ -1,0 +1,100 @@
+"""Proves that an applicant controls a wallet, by Sign-In with Ethereum (ERC-4361).
+
+The service writes each message and keeps it until it is answered once. So it never parses a
+stranger's message, and a signature is good for one request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+import siwe
+from eth_abi.abi import encode
+from eth_account.messages import defunct_hash_message
+from siwe.siwe import EIP6492_VALIDATOR_BYTECODE
+
+from rackstream.chain.client import ChainClient
+from rackstream.domain.signing.codec import to_hex
+from rackstream.errors import BadSignature, ChainError, NotAuthorised
+from rackstream.store.investors.applications import Kind
+from rackstream.types import Address
+
+_VALID: Final = timedelta(minutes=15)
+_MAX_OPEN: Final = 20_000
+_MAX_GAS: Final = 3_000_000
+"""Enough to deploy a wallet and check a passkey. A stranger chooses the code that runs."""
+_FIRST_ACCOUNT: Final = 2**16
+"""Below are the precompiles. One of them returns its input, which can look like a yes."""
+
+_STATEMENTS: Final[dict[Kind, str]] = {
+    "admission": "I apply for admission as an investor with this wallet.",
+    "loan-wallet": "I ask for the admission of my loan wallet for cluster {}.",
+    "dollars": "I ask for test dollars.",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """What a wallet asks for. Only a loan wallet has a cluster."""
+
+    kind: Kind
+    wallet: Address
+    cluster_id: int = 0
+
+
+class SignIn:
+    def __init__(self, client: ChainClient, origins: Sequence[str]) -> None:
+        self._client = client
+        self._origins = origins
+        self._open: dict[str, tuple[Wish, siwe.SiweMessage]] = {}
+
+    def challenge(self, wish: Wish, origin: str) -> siwe.SiweMessage:
+        """The message that the wallet must sign on the page at `origin`. Raises NotAuthorised."""
+        if origin not in self._origins:
+            raise NotAuthorised(f"applications are taken only at {self._origins[0]}", value=origin)
+        now, (scheme, _, domain) = datetime.now(UTC), origin.partition("://")
+        message = siwe.SiweMessage(
+            # Wallets assume https, and older ones cannot read a scheme.
+            scheme=None if scheme == "https" else scheme,
+            domain=domain,
+            address=wish.wallet,
+            statement=f"{_STATEMENTS[wish.kind].format(wish.cluster_id)} This costs nothing.",
+            uri=f"{origin}/ready",
+            version="1",
+            chain_id=self._client.chain_id,
+            nonce=siwe.generate_nonce(),
+            issued_at=siwe.ISO8601Datetime.from_datetime(now),
+            expiration_time=siwe.ISO8601Datetime.from_datetime(now + _VALID),
+        )
+        if len(self._open) >= _MAX_OPEN:
+            del self._open[next(iter(self._open))]
+        self._open[message.nonce] = wish, message
+        return message
+
+    async def verify(self, nonce: str, signature: bytes) -> Wish:
+        """The wish that the wallet has signed. Raises NotAuthorised."""
+        try:
+            wish, message = self._open.pop(nonce)
+            message.verify(to_hex(signature))
+        except (KeyError, siwe.ExpiredMessage):
+            raise NotAuthorised("this message is used or too old: sign a new one") from None
+        except siwe.InvalidSignature:
+            if not await self._is_by_contract(wish.wallet, message.prepare_message(), signature):
+                raise BadSignature(f"{wish.wallet} has not signed this message") from None
+        return wish
+
+    async def _is_by_contract(self, wallet: Address, text: str, signature: bytes) -> bool:
+        """Ask a smart wallet (ERC-1271), even before it is deployed (ERC-6492). The library's own
+        call would block, and has no limit on gas."""
+        if int(wallet, 16) < _FIRST_ACCOUNT:
+            return False
+        values = wallet, defunct_hash_message(text=text), signature
+        code = EIP6492_VALIDATOR_BYTECODE + encode(("address", "bytes32", "bytes"), values).hex()
+        call = {"data": code, "gas": hex(_MAX_GAS)}
+        try:
+            return bool(await self._client.request("eth_call", [call, "latest"]) == "0x01")
+        except ChainError:
+            return False

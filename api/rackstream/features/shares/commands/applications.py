@@ -1,0 +1,101 @@
+"""`rackstream application`: a KYC provider's decisions, sent to `rackstream admissions`."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import click
+
+from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
+from rackstream.kit.cli.nouns import Noun
+from rackstream.kit.cli.options import Function, json_option
+
+application = Noun("application", "List, approve and reject investors' applications for admission.")
+
+
+def _service_options(function: Function) -> Function:
+    service = click.option(
+        "--service",
+        metavar="URL",
+        default="http://127.0.0.1:8600",
+        show_default=True,
+        help="The admission service.",
+    )
+    token = click.option(
+        "--token-file",
+        type=click.Path(exists=True, dir_okay=False, path_type=Path),
+        envvar="RACKSTREAM_ADMISSIONS_TOKEN_FILE",
+        show_envvar=True,
+        default="var/admissions.token",
+        show_default=True,
+        help="The file with the service's token.",
+    )
+    return service(token(json_option(function)))
+
+
+@application.command("list")
+@click.option("--all", "is_all", is_flag=True, help="Also those that are decided.")
+@_service_options
+def list_applications(is_all: bool, **options: Any) -> None:
+    """List the pending applications, oldest first. One that has an investor is a renewal."""
+    _ask("GET", "" if is_all else "?state=pending", None, **options)
+
+
+@application.command()
+@click.argument("code")
+@attestation_options
+@click.option("--add-wallet", is_flag=True, help="Allow a further wallet of an investor.")
+@click.option("--reinstate", is_flag=True, help="Allow an investor or wallet that was revoked.")
+@_service_options
+def approve(
+    code: str, investor_id: str | None, reference: str | None, salt: str | None, **options: Any
+) -> None:
+    """Approve an application; the service then admits its wallet. A renewal keeps its investor."""
+    person = given_investor_id(investor_id, reference, salt)
+    names = "country", "investor_class", "days", "add_wallet", "reinstate"
+    body = {name: options.pop(name) for name in names} | {
+        "investor_id": person and f"0x{person.hex()}"
+    }
+    _ask("POST", f"/{_checked(code)}/approval", body, **options)
+
+
+@application.command()
+@click.argument("code")
+@_service_options
+def reject(code: str, **options: Any) -> None:
+    """Reject an application. Its wallet can apply again."""
+    _ask("POST", f"/{_checked(code)}/rejection", None, **options)
+
+
+def _checked(code: str) -> str:
+    """The code comes from an applicant, and becomes a part of a path."""
+    if not (code.isascii() and code.isalnum()):
+        raise click.UsageError(f"{code!r} is not a code, which has only letters and digits")
+    return code.lower()
+
+
+def _ask(
+    method: str, path: str, body: object, service: str, token_file: Path, is_json: bool
+) -> None:
+    """Send a request, and print the applications in its answer."""
+    import httpx
+
+    from rackstream.formatting import utc
+
+    url = f"{service.rstrip('/')}/v1/applications{path}"
+    headers = {b"Authorization": b"Bearer " + b"".join(token_file.read_bytes().split())}
+    try:
+        answer = httpx.request(method, url, json=body, headers=headers, timeout=60)
+        content = answer.json()
+    except (httpx.HTTPError, httpx.InvalidURL, ValueError):
+        raise click.ClickException(f"no admission service answers at {service}") from None
+    if answer.is_error:
+        raise click.ClickException(str(content.get("detail", answer.status_code)))
+    lines = [
+        f"{one['code']}  {utc(one['createdAt'])}  {one['wallet']}  {one['state']:8}"
+        f"  {one['investorId'] or 'new wallet'}  {one['reason'] or ''}".rstrip()
+        for one in (content if isinstance(content, list) else [content])
+    ]
+    click.echo(json.dumps(content, indent=2) if is_json else "\n".join(lines) or "No applications.")

@@ -1,0 +1,179 @@
+"""Passes wallets' requests on to the platform's paymaster (ERC-7677), whose URL is a secret.
+
+1. A page that plans calls for an admitted wallet gets a ticket for them.
+2. The wallet's user operation must have this sender and exactly these calls.
+3. The operation's highest possible cost is charged to the budgets before the wallet gets an answer.
+
+An account's code can give its calldata any meaning. So only the budgets bound the cost.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from hashlib import sha256
+from typing import Any, Final
+
+import httpx
+import structlog
+from eth_abi.abi import decode, encode
+
+from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
+from rackstream.clock import Clock
+from rackstream.domain.signing.codec import (
+    address_bytes,
+    parse_list,
+    parse_object,
+    to_address,
+    to_hex,
+)
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.errors import Busy, Malformed, NotAuthorised, StoreUnavailable, UpstreamFault
+from rackstream.redaction import redacted
+from rackstream.service.web.rate_limit import Allowance
+from rackstream.store.investors.sponsored_gas import SponsoredGas, Ticket
+from rackstream.tls import tls_context
+from rackstream.types import Address
+
+_log = structlog.get_logger(__name__)
+
+_METHODS: Final = ("pm_getPaymasterStubData", "pm_getPaymasterData")
+_ENTRY_POINT_06: Final = "0x5ff137d4b0fdcd49dca30c7cf57e578a026d2789"
+
+_GAS_LIMITS: Final = (
+    "callGasLimit", "verificationGasLimit", "preVerificationGas", "paymasterVerificationGasLimit",
+    "paymasterPostOpGasLimit",
+)  # fmt: skip
+_FIELDS: Final = (
+    *_GAS_LIMITS, "maxFeePerGas", "maxPriorityFeePerGas", "sender", "nonce", "callData", "initCode",
+    "factory", "factoryData", "eip7702Auth", "paymaster", "paymasterData", "paymasterAndData",
+    "signature",
+)  # fmt: skip
+"""The paymaster gets no other fields, which might be other spellings of the gas limits."""
+
+_CALLS: Final = "(address,uint256,bytes)[]"
+
+
+class Paymaster:
+    """`context` is the platform's, such as a policy's id. A wallet's own context is dropped."""
+
+    def __init__(
+        self,
+        platform: Platform,
+        clock: Clock,
+        url: str,
+        context: Mapping[str, Any],
+        *,
+        database_url: str,
+        wallet_wei: int,
+        day_wei: int,
+    ) -> None:
+        """The database must get its tables from the index."""
+        self._platform, self._clock, self._url, self._context = platform, clock, url, context
+        self._gas = SponsoredGas(database_url, wallet_wei, day_wei)
+        self._http = httpx.AsyncClient(verify=tls_context(), timeout=20)
+        self._allowance = Allowance(per_second=2)
+
+    async def close(self) -> None:
+        await self._http.aclose()
+        await self._gas.database.close()
+
+    async def ticket(
+        self, wallet: Address, steps: Sequence[Step], ip: str, fee_wei: int
+    ) -> str | None:
+        """The id of a ticket for these steps; None if the platform does not pay for them."""
+        if not await self._platform.identity.can_receive(wallet):
+            return None
+        calls = encode([_CALLS], [[(step.to, 0, step.data) for step in steps]])
+        ticket = Ticket(address_bytes(wallet), sha256(ip.encode()).digest(), calls)
+        try:
+            return await self._gas.issue(ticket, self._clock.now(), fee_wei)
+        except (NotAuthorised, StoreUnavailable) as refusal:
+            _log.warning("gas is not sponsored", wallet=wallet, reason=refusal.message)
+            return None
+
+    async def answer(self, ticket_id: str, method: object, parameters: object) -> Mapping[str, Any]:
+        """The result of a wallet's JSON-RPC request. Raises RackstreamError."""
+        given = parse_list(parameters, "params")
+        if method not in _METHODS or len(given) < 3:
+            raise Malformed("method", method, f"{' or '.join(_METHODS)}, with three parameters")
+        operation = {
+            name: value
+            for name, value in parse_object(given[0], "userOp").items()
+            if name in _FIELDS
+        }
+        entry_point = f"{_quantity(given[1], 'entryPoint'):#042x}"
+        if _quantity(given[2], "chainId") != self._platform.chain_id:
+            raise NotAuthorised(f"fees are paid only on chain {self._platform.chain_id}")
+        ticket = await self._gas.ticket(ticket_id, self._clock.now())
+        await self._require_planned(ticket, operation)
+        nonce = f"{entry_point}/{_quantity(operation.get('nonce'), 'nonce')}"
+        result = await self._ask(method, [operation, given[1], given[2], self._context])
+        # Stub data counts too: it can be final, or carry a valid signature.
+        cost = _max_cost(operation, result, entry_point)
+        await self._gas.charge(ticket, nonce, cost, self._clock.now())
+        return result
+
+    async def _require_planned(self, ticket: Ticket, operation: Mapping[str, Any]) -> None:
+        wallet, calldata = to_address(ticket.wallet), str(operation.get("callData")).lower()
+        # Wallets can append a mark of their own, which accounts ignore.
+        is_planned = calldata.startswith(tuple(map(to_hex, _spellings(ticket.calls))))
+        if not is_planned or str(operation.get("sender")).lower() != wallet.lower():
+            raise NotAuthorised("the platform pays only for the calls that its page has planned")
+        if self._allowance.wait_seconds(wallet):
+            raise Busy("this wallet asks too often: try again in a moment")
+        self._allowance.use(wallet)
+        if not await self._platform.identity.can_receive(wallet):
+            raise NotAuthorised("the platform pays only for admitted wallets")
+
+    async def _ask(self, method: object, parameters: Sequence[object]) -> Mapping[str, Any]:
+        request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
+        try:
+            answer = (await self._http.post(self._url, json=request)).json()
+        except (httpx.HTTPError, ValueError) as error:
+            answer = type(error).__name__
+        if isinstance(answer, dict) and isinstance(result := answer.get("result"), dict):
+            return result
+        # Only the log gets the paymaster's words, which can quote its URL.
+        _log.warning("the paymaster has refused", answer=redacted(str(answer))[:500])
+        raise UpstreamFault("the platform's paymaster has refused, or did not answer")
+
+
+def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
+    """The calldata with which the common smart accounts make these calls."""
+
+    def call(name: str, types: Sequence[str], *values: object) -> bytes:
+        return keccak256(f"{name}({','.join(types)})".encode())[:4] + encode(types, values)
+
+    (calls,) = decode([_CALLS], encoded_calls)
+    targets, values, data = zip(*calls, strict=True)
+    yield call("executeBatch", [_CALLS], calls)
+    yield call("executeBatch", ["address[]", "uint256[]", "bytes[]"], targets, values, data)
+    yield call("executeBatch", ["address[]", "bytes[]"], targets, data)
+    # ERC-7579 and ERC-7821. The mode's first byte is 1 for a batch.
+    yield call("execute", ["bytes32", "bytes"], b"\x01" + bytes(31), encoded_calls)
+    if len(calls) == 1:
+        yield call("execute", ["address", "uint256", "bytes"], *calls[0])
+        packed = bytes.fromhex(targets[0][2:]) + bytes(32) + data[0]
+        yield call("execute", ["bytes32", "bytes"], bytes(32), packed)
+
+
+def _max_cost(operation: Mapping[str, Any], result: Mapping[str, Any], entry_point: str) -> int:
+    """The EntryPoint's required prefund in wei (ERC-4337). The paymaster can raise limits."""
+
+    def highest(name: str) -> int:
+        values = (part[name] for part in (operation, result) if part.get(name) is not None)
+        return max((_quantity(value, name) for value in values), default=0)
+
+    gas = sum(map(highest, _GAS_LIMITS))
+    if entry_point == _ENTRY_POINT_06:
+        # There, this limit also applies to each of the two calls of `postOp`.
+        gas += 2 * highest("verificationGasLimit")
+    return min(gas * highest("maxFeePerGas"), 2**255)
+
+
+def _quantity(value: object, field: str) -> int:
+    if not (isinstance(value, str) and re.fullmatch("0x[0-9a-fA-F]{1,64}", value)):
+        raise Malformed(field, value, "a hexadecimal number")
+    return int(value, 16)

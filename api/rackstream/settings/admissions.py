@@ -1,0 +1,56 @@
+"""Settings of `rackstream admissions`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from pydantic import Field
+
+from rackstream.settings.common import BookkeepingSettings, Origins, variables
+
+
+class AdmissionsSettings(BookkeepingSettings):
+    """Takes investors' applications, and admits the wallets that a KYC provider approves.
+
+    It needs the key of a KYC provider, whose account pays for the gas. The provider decides with
+    `rackstream application`.
+    """
+
+    model_config = variables("RACKSTREAM_ADMISSIONS_")
+
+    origins: Origins = Field(min_length=1, max_length=8)
+    """Origins of the platform's web pages, such as https://invest.example, separated by commas.
+    Applicants can sign in only there.
+    """
+
+    check_url: str | None = Field(None, pattern=r"^https?://\S*\{code\}\S*$")
+    """URL of the provider's identity check, with {code} in the place of the application's code.
+    Default: the applicant gets only the code.
+    """
+
+    token_file: Path = Path("var/admissions.token")
+    """File with the secret that authorises the provider's decisions. If it is missing, the service
+    creates it.
+    """
+
+    data_dir: Path = Path("var/admissions")
+    """Data folder of the PostgreSQL server that the service starts, for this service alone."""
+
+    port: int = Field(8_600, ge=0, le=65_535)
+    """Port to listen on; 0 takes a free one and logs it."""
+
+    PUBLIC_POLL_MS = 3_000
+
+    day_applications: int = Field(500, ge=1, le=100_000)
+    """Maximum number of applications of each kind within 24 hours."""
+
+    ip_applications: int = Field(20, ge=1, le=100_000)
+    """Maximum number of applications from one IP address in a day."""
+
+    admit_all: bool = False
+    """Admit every applicant at once, unless it was revoked. Only with test money."""
+
+    faucet_day_usd: int = Field(0, ge=0, le=10**9)
+    """Test dollars that all wallets together can get within 24 hours. Each gets at most 10,000.
+    0 means no faucet. Only with test money, and after `rackstream dev minter`.
+    """

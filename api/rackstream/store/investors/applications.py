@@ -1,0 +1,74 @@
+"""Applications for admission and test dollars. They contain no names and no documents."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+from sqlalchemy import delete, select
+from sqlalchemy.dialects.postgresql import insert
+
+from rackstream.domain.signing.codec import address_bytes, to_address
+from rackstream.store.database import Database
+from rackstream.store.records import record_of, row_of
+from rackstream.store.tables.admissions import applications
+from rackstream.types import Address
+
+Kind = Literal["admission", "loan-wallet", "dollars"]
+
+State = Literal["pending", "approved", "done", "rejected", "failed"]
+"""An approved application is done once its transaction is final, or fails if that cannot happen."""
+
+
+@dataclass(frozen=True, slots=True)
+class Application:
+    """`wallet` has signed it, and `recipient` is admitted or paid. They differ for a loan wallet.
+    An approval fixes the attestation's fields, from `investor_id` on."""
+
+    code: str
+    kind: Kind
+    wallet: Address
+    recipient: Address
+    created_at: int
+    state: State = "pending"
+    reason: str | None = None
+    investor_id: bytes | None = None
+    country: int | None = None
+    investor_class: int | None = None
+    issued_at: int | None = None
+    expires_at: int | None = None
+
+
+class ApplicationStore:
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    async def save(self, application: Application) -> None:
+        """Add an application, or replace the one with its code."""
+        wallet, recipient = map(address_bytes, (application.wallet, application.recipient))
+        row = row_of(application, wallet=wallet, recipient=recipient)
+        await self._database.write(
+            insert(applications)
+            .values(row)
+            .on_conflict_do_update(index_elements=["code"], set_=row)
+        )
+
+    async def find(
+        self, *, since: int = 0, wallet: Address | None = None, **values: object
+    ) -> list[Application]:
+        """The applications from a Unix second on that have these values, oldest first. None
+        matches any value."""
+        values["wallet"] = wallet and address_bytes(wallet)
+        values = {name: value for name, value in values.items() if value is not None}
+        query = select(applications).filter_by(**values).where(applications.c.created_at >= since)
+        rows = await self._database.read(query.order_by("created_at", "code"))
+        return [
+            record_of(
+                Application, row, wallet=to_address(row.wallet), recipient=to_address(row.recipient)
+            )
+            for row in rows
+        ]
+
+    async def delete_pending(self, before: int) -> None:
+        is_old = applications.c.created_at < before
+        await self._database.write(delete(applications).filter_by(state="pending").where(is_old))

@@ -1,0 +1,102 @@
+"""Tickets for sponsored gas, and the daily budgets. Several web servers can share them."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import dataclass
+from typing import Any, Final
+
+from sqlalchemy import delete, func, select, text
+from sqlalchemy.dialects.postgresql import insert
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from rackstream.errors import NotAuthorised
+from rackstream.formatting import SECONDS_A_DAY
+from rackstream.store.database import Database
+from rackstream.store.records import record_of, row_of
+from rackstream.store.tables.admissions import gas_charges, gas_tickets
+
+_TICKET_SECONDS: Final = 1_800
+
+_WALLETS_A_VISITOR: Final = 3
+"""A wallet asks for gas before it signs, so anybody can ask in its name. This limits the number of
+wallets whose budget one visitor can use up."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ticket:
+    """A page has planned `calls` for `wallet`. `visitor` is a hash of the page's IP address."""
+
+    wallet: bytes
+    visitor: bytes
+    calls: bytes
+
+
+class SponsoredGas:
+    """`wallet_wei` and `day_wei` are the budgets of any 24 hours. `now` is always a Unix second."""
+
+    def __init__(self, database_url: str, wallet_wei: int, day_wei: int) -> None:
+        self.database = Database(database_url)
+        self._wallet_wei, self._day_wei = wallet_wei, day_wei
+
+    async def issue(self, ticket: Ticket, now: int, needed_wei: int) -> str:
+        """Store a ticket and return its id. Raises NotAuthorised if a budget lacks `needed_wei`."""
+        ticket_id = secrets.token_hex(16)
+        async with self.database.writing() as connection:
+            await self._require_room(connection, ticket, now, needed_wei)
+            is_old = gas_tickets.c.created_at < now - _TICKET_SECONDS
+            await connection.execute(delete(gas_tickets).where(is_old))
+            await connection.execute(
+                insert(gas_tickets), row_of(ticket, id=ticket_id, created_at=now)
+            )
+        return ticket_id
+
+    async def ticket(self, ticket_id: str, now: int) -> Ticket:
+        """Raises NotAuthorised."""
+        is_valid = gas_tickets.c.created_at >= now - _TICKET_SECONDS
+        for row in await self.database.read(
+            select(gas_tickets).filter_by(id=ticket_id).where(is_valid)
+        ):
+            return record_of(Ticket, row)
+        raise NotAuthorised("this offer to pay the network fee has ended: start again on the page")
+
+    async def charge(self, ticket: Ticket, nonce: str, wei: int, now: int) -> None:
+        """Count an operation. Of those with one nonce, only the dearest counts, because only one
+        can run. Raises NotAuthorised and counts nothing if it exceeds a budget."""
+        row = {"wallet": ticket.wallet, "visitor": ticket.visitor, "nonce": nonce, "wei": wei}
+        new = insert(gas_charges).values(**row, created_at=now)
+        raised: dict[str, Any] = {
+            "wei": func.greatest(gas_charges.c.wei, new.excluded.wei),
+            "visitor": ticket.visitor,
+            "created_at": now,
+        }
+        async with self.database.writing() as connection:
+            await connection.execute(text("lock table gas_charges in exclusive mode"))
+            is_old = gas_charges.c.created_at <= now - SECONDS_A_DAY
+            await connection.execute(delete(gas_charges).where(is_old))
+            await connection.execute(
+                new.on_conflict_do_update(index_elements=["wallet", "nonce"], set_=raised)
+            )
+            await self._require_room(connection, ticket, now, 0)
+
+    async def _require_room(
+        self, connection: AsyncConnection, ticket: Ticket, now: int, wei: int
+    ) -> None:
+        recent = select(func.sum(gas_charges.c.wei)).where(
+            gas_charges.c.created_at > now - SECONDS_A_DAY
+        )
+        for whose, query, limit in (
+            ("this wallet's", recent.filter_by(wallet=ticket.wallet), self._wallet_wei),
+            (
+                "this IP address's",
+                recent.filter_by(visitor=ticket.visitor),
+                _WALLETS_A_VISITOR * self._wallet_wei,
+            ),
+            ("the platform's", recent, self._day_wei),
+        ):
+            if (total := int(await connection.scalar(query) or 0) + wei) > limit:
+                raise NotAuthorised(
+                    f"{whose} daily budget for network fees is too small for this",
+                    value=total,
+                    limit=limit,
+                )

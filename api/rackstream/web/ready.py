@@ -1,0 +1,111 @@
+"""The page “Get ready”, and its ways to the admission service and to the paymaster.
+
+Both are reached through this server, so the paymaster's URL and the provider's routes stay private.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Final, Literal
+
+import httpx
+import segno
+from fastapi import APIRouter, Request, Response
+from fastapi.responses import HTMLResponse, JSONResponse
+
+from rackstream.domain.signing.codec import parse_address, parse_json, parse_object
+from rackstream.errors import NotFound, RackstreamError, Unavailable
+from rackstream.features.offerings.terms import describe_class
+from rackstream.formatting import dollars, utc
+from rackstream.kit.web.routes import Routes
+from rackstream.kit.web.site import site_of
+from rackstream.kit.web.wallet import STEP_GAS, missing_fee, wallet_answer
+from rackstream.service.paymaster import Paymaster
+from rackstream.service.transactions.gas_cost import gas_price
+from rackstream.service.web.openapi import read_body
+from rackstream.service.web.problems import rackstream_error
+from rackstream.tls import tls_context
+
+_MAX_BODY_BYTES: Final = 131_072
+_MAX_QR_CHARS: Final = 400
+_REFUSED: Final = -32_000
+
+_ANY_ORIGIN: Final = {"Access-Control-Allow-Origin": "*", "Access-Control-Allow-Headers": "*"}
+"""A wallet asks the paymaster from its own origin."""
+
+routes: Final = Routes(Path(__file__).parent)
+relays: Final = APIRouter(include_in_schema=False)
+
+
+class AdmissionsClient(httpx.AsyncClient):
+    """Asks the public routes of `rackstream admissions`."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(base_url=f"{url.rstrip('/')}/v1/public", verify=tls_context(), timeout=30)
+
+
+@routes.page("/ready")
+async def get_ready(request: Request) -> HTMLResponse:
+    """The query has the visitor's order, so that the QR code takes it along to a phone."""
+    url = request.url if len(str(request.url)) <= _MAX_QR_CHARS else request.url.replace(query="")
+    code = segno.make_qr(str(url)[:_MAX_QR_CHARS]).svg_data_uri(
+        border=3, light="#fff", omitsize=True
+    )
+    return site_of(request).page("ready.html", qr_code=code)
+
+
+@routes.wallet("/readiness")
+async def get_readiness(request: Request, address: str) -> Response:
+    """A wallet's admission, dollars, and the coins that it lacks for an approval and an order."""
+    site, wallet = site_of(request), parse_address(address, "address")
+    platform = site.platform
+    usd6, is_admitted, known, price = await asyncio.gather(
+        platform.stablecoin.balance_of(wallet),
+        platform.identity.can_receive(wallet),
+        platform.identity.attestation_of(wallet),
+        gas_price(platform.client),
+    )
+    return wallet_answer(
+        address=wallet,
+        isAdmitted=is_admitted,
+        admission=known and f"As {describe_class(known)}, until {utc(known.expires_at)}.",
+        dollars=dollars(usd6),
+        missingFee=await missing_fee(platform, wallet, 2 * STEP_GAS * price),
+        hasPaymaster=site.find(Paymaster) is not None,
+    )
+
+
+@relays.post("/admission/{step}")
+async def post_admission(
+    request: Request, step: Literal["terms", "challenge", "application", "status"]
+) -> Response:
+    try:
+        if (admissions := site_of(request).find(AdmissionsClient)) is None:
+            raise NotFound("this platform takes no applications here")
+        body = await read_body(request, _MAX_BODY_BYTES)
+        headers = {"X-Forwarded-For": request.client.host} if request.client else {}
+        answer = await admissions.post(f"/{step}", content=body, headers=headers)
+    except httpx.HTTPError:
+        silent = Unavailable("the admission service does not answer: try again in a moment")
+        return await rackstream_error(request, silent)
+    except RackstreamError as error:
+        return await rackstream_error(request, error)
+    return Response(answer.content, answer.status_code, media_type="application/json")
+
+
+@relays.api_route("/paymaster/{ticket}", methods=["POST", "OPTIONS"])
+async def post_paymaster(request: Request, ticket: str) -> Response:
+    """JSON-RPC, as ERC-7677 describes it."""
+    if request.method == "OPTIONS":
+        return Response(headers=_ANY_ORIGIN)
+    answer: dict[str, object] = {"jsonrpc": "2.0", "id": None}
+    try:
+        asked = parse_object(parse_json(await read_body(request, _MAX_BODY_BYTES), "body"), "body")
+        answer["id"] = asked["id"] if isinstance(asked.get("id"), int | str) else None
+        if (paymaster := site_of(request).find(Paymaster)) is None or not ticket.isalnum():
+            raise NotFound("there is no paymaster at this URL")
+        answer["result"] = await paymaster.answer(ticket, asked.get("method"), asked.get("params"))
+    except RackstreamError as error:
+        answer["error"] = {"code": _REFUSED, "message": error.message}
+    return JSONResponse(answer, headers=_ANY_ORIGIN)

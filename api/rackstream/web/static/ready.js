@@ -1,0 +1,98 @@
+'use strict';
+
+/* The checklist "Get ready". It keeps the order that brought the visitor here, and leads back to it. */
+{
+  const { address, ask, begin, stored } = wallet;
+  const POLL_MS = 4_000;
+  const isLocal = Boolean(document.querySelector('.checklist').dataset.hasTestAccount);
+
+  /** Each wallet's documented link to a page in its own browser. */
+  const APPS = {
+    MetaMask: (url) => `https://link.metamask.io/dapp/${url.replace(/^https?:\/\//, '')}`,
+    'Coinbase Wallet': (url) => `https://go.cb-w.com/dapp?cb_url=${encodeURIComponent(url)}`,
+    'Trust Wallet': (url) => `https://link.trustwallet.com/open_url?coin_id=60&url=${encodeURIComponent(url)}`,
+  };
+
+  // The provider's check returns to this page without the query.
+  const { page, kind, clusters, ...fields } = Object.fromEntries(new URLSearchParams(location.search));
+  if (/^\/\w/.test(page ?? '')) stored('order', { page, kind, clusters, fields });
+
+  let terms = { admitAll: isLocal, faucetUsd6: '0' }, newest = 0;
+
+  const feeText = (own, isSponsored) => (isSponsored
+    ? 'The platform pays it, up to a daily limit.'
+    : own.missingFee ?? 'Your wallet has enough coins for it.');
+
+  const refusalText = ({ state, reason }) => ({
+    rejected: 'The provider has rejected your application. Ask it for the reason.',
+    failed: `Your admission failed. ${reason}`,
+  })[state];
+
+  const refresh = async () => {
+    const account = address(), turn = newest += 1, code = stored(`application:${account}`);
+    const [own, application, batch] = !account ? [] : await Promise.all([
+      ask(`/portfolio/${account}/readiness`),
+      code && ask('/admission/status', { code }).catch((error) => {
+        if (error.problem === 'not-found') stored(`application:${account}`, null);
+      }),
+      wallet.batchMode(),
+    ]);
+    if (turn !== newest) return;
+    const order = stored('order'), state = application?.state, refusal = refusalText(application ?? {});
+    const isSponsored = own?.hasPaymaster && batch === 'sponsored';
+    const isOpen = state === 'pending' || (state === 'approved' && !own.isAdmitted);
+    const done = {
+      wallet: own,
+      admission: own?.isAdmitted,
+      dollars: own && own.dollars !== '$0.00',
+      fee: own && (isSponsored || !own.missingFee || wallet.isTestAccount()),
+    };
+    const when = {
+      order,
+      'no-wallet': !own && !wallet.hasWallet(),
+      unconnected: !own && (wallet.hasWallet() || isLocal),
+      connected: own,
+      'needs-check': !done.admission && !isOpen && !terms.admitAll,
+      'needs-no-check': !done.admission && !isOpen && terms.admitAll,
+      admitted: done.admission,
+      pending: state === 'pending',
+      check: application?.checkUrl,
+      approved: isOpen && state === 'approved',
+      refused: refusal,
+      'can-apply': own && !done.admission && !isOpen,
+      'can-renew': done.admission && !isOpen && !wallet.isTestAccount(),
+      faucet: own && (terms.faucetUsd6 !== '0' || isLocal),
+      ready: Object.values(done).every(Boolean),
+    };
+    const texts = { ...own, code, refusal, wallet: `Connected: ${wallet.short(own?.address ?? '')}` };
+    texts.fee = own ? feeText(own, isSponsored) : 'Each transaction costs a small fee.';
+
+    for (const part of document.querySelectorAll('[data-when]')) part.hidden = !when[part.dataset.when];
+    for (const part of document.querySelectorAll('[data-text]')) {
+      // Rewriting the same text would end a selection.
+      const text = wallet.withDays(texts[part.dataset.text] ?? '');
+      if (part.textContent !== text) part.textContent = text;
+    }
+    for (const [id, isDone] of Object.entries(done)) {
+      const heading = document.querySelector(`#${id} h2`);
+      heading.parentElement.classList.toggle('done', Boolean(isDone));
+      heading.ariaLabel = `${heading.textContent}: ${isDone ? 'done' : 'to do'}`;
+    }
+    for (const link of document.querySelectorAll('[data-app]')) link.href = APPS[link.dataset.app](location.href);
+    if (when.check) document.querySelector('[data-check]').href = when.check;
+    if (order) Object.assign(document.querySelector('[data-continue]'), { href: order.page, textContent: 'Review my order' });
+  };
+
+  /** Without an answer, the list stays as it is until the next poll. */
+  const poll = () => refresh().catch((error) => { if (!(error instanceof wallet.Halt)) throw error; });
+
+  document.addEventListener('click', ({ target }) => {
+    if (target.matches('[data-continue]') && stored('order')) stored('order', { ...stored('order'), isDue: true });
+    const { wish } = target.dataset;
+    if (wish) begin(target, { kind: 'apply', wish: { kind: wish }, onDone: poll });
+  });
+  for (const event of ['account', 'renewed']) document.addEventListener(event, poll);
+  setInterval(() => { if (!document.hidden) poll(); }, POLL_MS);
+  poll();
+  if (wallet.hasAdmissions) ask('/admission/terms', {}).then((answer) => { terms = answer; poll(); }, () => {});
+}

@@ -1,0 +1,133 @@
+"""A stranger's way to a first order, on a platform without a test account."""
+
+import json
+import re
+import secrets
+from dataclasses import replace
+
+import pytest
+from ape import chain, networks
+from playwright.async_api import expect
+
+from tests.browser.conftest import ORIGIN, Market, follow
+from tests.browser.first_screen import check_first_screen
+from tests.browser.test_pages import check_looks
+from tests.support.admissions import providing
+from tests.support.browser_wallet import BrowserWallet
+from tests.support.marketplace import open_marketplace
+from tests.support.scenario import SHARE
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+NOTE = "#buy .note"
+
+
+@pytest.fixture(scope="module")
+def place(request, scenario):
+    place = open_marketplace(request, scenario)
+    place.post(place.ada)
+    return place
+
+
+@pytest.fixture(scope="module")
+def market(place):
+    deployment = place.record.deployment
+    contracts = {name: one for name, one in deployment.contracts.items() if name != "TestUsd"}
+    return Market(place.scenario, (place.share,) * 2, replace(deployment, contracts=contracts))
+
+
+@pytest.fixture
+def wallet(place):
+    return BrowserWallet([place.ben.address], int(chain.chain_id))
+
+
+@pytest.fixture(scope="module")
+def provider(market, postgres, kyc_provider, tmp_path_factory):
+    url, folder = postgres.migrated_url(f"t{secrets.token_hex(6)}"), tmp_path_factory.mktemp("kyc")
+    with providing(market.deployment, folder, url, ORIGIN, KEY=kyc_provider.private_key) as started:
+        yield started
+
+
+@pytest.fixture
+def urls(provider):
+    return {"admissions_url": provider.url}
+
+
+async def order(open_page, **options):
+    page = await open_page("/cluster/1", **options)
+    await page.fill("#buy-amount", "3040")
+    await page.press("#buy-amount", "Enter")
+    return page
+
+
+async def test_buy__not_admitted__applies_and_finds_the_order_again(
+    open_page, place, wallet, provider
+):
+    wallet.accounts = [place.mira.address]
+    page = await order(open_page)
+    await page.get_by_role("button", name="Apply").click()
+    check = page.get_by_role("link", name="Start the identity check")
+    await expect(check).to_have_attribute("href", re.compile("kyc.example"))
+    await check_looks(page, "ready-pending")
+    await check_first_screen(page, "ready-pending", 110, "[data-check]")
+
+    (listed,) = json.loads(provider.run("list --json").stdout)
+    assert (await check.get_attribute("href")).endswith(f"={listed['code']}")
+    line = f"approve {listed['code']} --country 528 --class retail"
+    assert "must name its investor" in provider.run(line).stderr
+    assert "approved" in provider.run(f"{line} --reference mira --salt secret").stdout
+    # The provider's check sends the applicant back without the order.
+    await page.goto("/ready")
+    await follow(page.get_by_role("link", name="Review my order"))
+
+    await expect(page.locator(NOTE)).to_contain_text("bought 100")
+    assert place.share.balanceOf(place.mira) == 100 * SHARE
+    assert len(wallet.sent()) == 2
+
+
+async def test_buy__no_wallet__offers_ways_into_a_phones_wallet(open_page):
+    page = await order(open_page, wallets=())
+
+    await expect(page.get_by_alt_text("QR code of this page")).to_be_visible()
+    link = page.get_by_role("link", name="MetaMask")
+    await expect(link).to_have_attribute("href", re.compile(r"/dapp/pages.localhost/ready\?.*3040"))
+    await check_looks(page, "ready-no-wallet")
+
+
+async def test_buy__no_coins__names_the_fee_before_the_review(open_page, place, wallet):
+    networks.active_provider.make_request("anvil_setBalance", [place.ben.address, "0x0"])
+    page = await order(open_page, reviews=True)
+
+    await expect(page.locator(NOTE)).to_contain_text(re.compile(r"Send it at least 0\.\d+ ETH"))
+    assert not await page.locator(".review").count()
+
+
+async def test_buy__batch_wallet__needs_one_confirmation(open_page, place, wallet, relayer):
+    wallet.bundler = relayer.address
+    page = await order(open_page)
+
+    await expect(page.locator(NOTE)).to_contain_text("bought 100")
+    (batch,) = [asked[0] for method, asked in wallet.requests if method == "wallet_sendCalls"]
+    assert (len(batch["calls"]), batch["atomicRequired"], wallet.sent()) == (2, True, [])
+    assert place.share.balanceOf(place.ben) == 100 * SHARE
+
+
+async def test_buy__batch_fails__gives_the_contracts_reason(
+    open_page, place, wallet, relayer, compliance
+):
+    wallet.bundler = relayer.address
+    identity = place.scenario.system.identity
+    wallet.before_sending = lambda: identity.revokeWallet(place.ben, sender=compliance)
+    page = await order(open_page)
+
+    await expect(page.locator(NOTE)).to_contain_text(re.compile("failed.*not admitted", re.DOTALL))
+    assert place.coin.allowance(place.ben, place.market) == 0
+
+
+async def test_buy__upgrade_declined__offers_single_steps(open_page, wallet, relayer):
+    wallet.bundler, wallet.errors = relayer.address, {"wallet_sendCalls": 5750}
+    page = await order(open_page)
+    await page.get_by_role("button", name="Sign them one by one").click()
+
+    await expect(page.locator(NOTE)).to_contain_text("bought 100")
+    assert len(wallet.sent()) == 2
