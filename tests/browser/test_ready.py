@@ -12,10 +12,11 @@ from playwright.async_api import expect
 from tests.browser.conftest import ORIGIN, Market, follow
 from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks
+from tests.browser.test_share_loans import submit
 from tests.support.admissions import providing
 from tests.support.browser_wallet import BrowserWallet
 from tests.support.marketplace import open_marketplace
-from tests.support.scenario import SHARE
+from tests.support.scenario import SHARE, USD
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -112,6 +113,18 @@ async def test_buy__batch_wallet__needs_one_confirmation(open_page, place, walle
     assert place.share.balanceOf(place.ben) == 100 * SHARE
 
 
+async def test_buy__batch_of_two_offers__reports_both_trades(open_page, place, wallet, relayer):
+    place.post(place.cy, shares=100 * SHARE, price_usd6=30 * USD)
+    wallet.bundler = relayer.address
+    page = await order(open_page)
+
+    await expect(page.locator(NOTE)).to_have_text(
+        re.compile(r"^You bought 100 shares for \$3,000.00.\sYou bought 1.3\d+ shares for \S+$")
+    )
+    assert [method for method, _ in wallet.requests].count("wallet_sendCalls") == 1
+    assert (place.share.balanceOf(place.cy), wallet.sent()) == (800 * SHARE, [])
+
+
 async def test_buy__batch_fails__gives_the_contracts_reason(
     open_page, place, wallet, relayer, compliance
 ):
@@ -131,3 +144,15 @@ async def test_buy__upgrade_declined__offers_single_steps(open_page, wallet, rel
 
     await expect(page.locator(NOTE)).to_contain_text("bought 100")
     assert len(wallet.sent()) == 2
+
+
+async def test_borrow__new_loan_wallet__is_admitted_on_request(open_page, place, wallet):
+    page = await open_page("/cluster/1/share-loans")
+    await submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
+    wallet.accounts = [place.cy.address]
+    await page.get_by_label("11.00%").check()
+    await submit(page, "borrow", "must be admitted first", dollars="7500")
+
+    await page.get_by_role("button", name="Admit my loan wallet").click()
+
+    await expect(page.locator("#borrow .note")).to_contain_text("$7,500.00 were paid out")

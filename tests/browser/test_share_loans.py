@@ -35,7 +35,7 @@ def market(place: Marketplace) -> Market:
     return Market(place.scenario, (place.share,) * 2, place.record.deployment)
 
 
-async def _submit(page: Page, part: str, outcome: str, **fields: str) -> None:
+async def submit(page: Page, part: str, outcome: str, **fields: str) -> None:
     for name, value in fields.items():
         await page.fill(f"#{part} [name={name}]", value)
     await page.click(f"#{part} form button")
@@ -47,17 +47,17 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
     page = await open_page("/cluster/1/market")
     await follow(page.get_by_role("link", name="Loans against shares"))
     wallet.accounts = [mira.address]
-    await _submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
+    await submit(page, "lend", "is posted", dollars="20000", limit="15", rate="11", notice="7")
 
     wallet.accounts = [ada.address]
     await page.get_by_label("11.00%").check()
-    await _submit(page, "borrow", "ask your KYC provider", dollars="7500")
+    await submit(page, "borrow", "ask your KYC provider", dollars="7500")
     await asyncio.to_thread(admit_wallet, place)
-    await _submit(page, "borrow", "$7,500.00 were paid out")
+    await submit(page, "borrow", "$7,500.00 were paid out")
 
     await follow(page.locator("#loans th a").first)
     wallet.accounts = [mira.address]
-    await _submit(page, "call", "The lender called the loan")
+    await submit(page, "call", "The lender called the loan")
     # The outcome stays, and its button goes.
     await expect(page.locator("#withdraw-call button")).to_be_visible()
     await expect(page.locator("#call .note")).to_be_visible()
@@ -67,24 +67,24 @@ async def test_loan__offered_called_bought_and_repaid__each_by_wallet(open_page,
 
     await page.goto(f"/portfolio/{mira.address}/share-loans")
     await page.get_by_label("11.00%").check()
-    await _submit(page, "offers", "is cancelled")
+    await submit(page, "offers", "is cancelled")
 
     pass_days(7)
     await page.goto("/cluster/1/market")
     await follow(page.get_by_role("link", name="Buy at $90.00"))
     wallet.accounts = [ben.address]
-    await _submit(page, "buy", "100 shares would pass", shares="50")
+    await submit(page, "buy", "100 shares would pass", shares="50")
     wallet.accounts = [place.cy.address]
-    await _submit(page, "buy", "bought 50 shares at $90.00 each")
+    await submit(page, "buy", "bought 50 shares at $90.00 each")
 
     await page.goto(f"/portfolio/{ada.address}")
     await expect(page.locator(".notice.alert")).to_contain_text("are being auctioned")
     await follow(page.get_by_role("link", name="Repay the loan"))
     wallet.accounts = [ada.address]
-    await _submit(page, "repay", "are left", dollars="500")
-    await _submit(page, "repay", "The loan is repaid", dollars="")
+    await submit(page, "repay", "are left", dollars="500")
+    await submit(page, "repay", "The loan is repaid", dollars="")
     await expect(page.locator(".notice")).to_have_count(0)
-    await _submit(page, "release", "550 shares were released")
+    await submit(page, "release", "550 shares were released")
     await expect(page.locator("main button:visible")).to_have_count(0)
     await keep_picture(page, "share-loan-repaid-light")
     assert (place.share.balanceOf(ada), loans_of(place).debtUsd6(1, ada)) == (950 * SHARE, 0)

@@ -331,6 +331,13 @@ async def _describe(
             return f"You paid {price(events[0].fields['amountUsd6'])} to the lenders."
         case "Facility":
             return loan_messages.describe_outcome(events[0])
+        case "ShareMarket" if events[0].name == "Traded":
+            # A batch takes several offers. Each of its calls gets the same text.
+            side = "buyer" if events[0].fields["buyer"] == call.account else "seller"
+            trades = ExpectedEvent(call.contract, "Traded", {side: call.account}).in_receipt(
+                receipt
+            )
+            return "\n".join(trade_messages.describe_outcome([one], call.account) for one in trades)
         case "ShareMarket":
             return trade_messages.describe_outcome(events, call.account)
         case "Leases":

@@ -245,7 +245,7 @@ REVERTS: Final[Reverts] = {
     ),
     "Offering_AttestationTooShort": (
         "The admission of {investor} ends on {expiresAt}. It must last until the shares are issued,"
-        " {limit:time}. Have a KYC provider renew it first."
+        " {limit:time}. Have a KYC provider renew it first. " + HOW_TO_APPLY
     ),
     "Offering_TooManySubscribers": (
         "The share may have {limit:,} investors, and as many have subscribed. There is room again"

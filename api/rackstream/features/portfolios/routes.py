@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated, Final
@@ -128,7 +129,8 @@ async def get_purchase(
         raise TradeRefused("Make a plan first.")
     plan = await _planner(site).resume(purchase, shown, made)
     await simulate(site.platform, plan.steps, buyer)
-    return await next_step(request, plan)
+    # A batch makes all trades at once.
+    return await next_step(request, replace(plan, later=()) if is_batch(request) else plan)
 
 
 @routes.api(

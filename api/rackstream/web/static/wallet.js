@@ -42,6 +42,7 @@ const wallet = (() => {
   const isSame = (one, other) => one.toLowerCase() === other.toLowerCase();
   const pause = (milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
   const codeOf = (error) => error?.data?.originalError?.code ?? error?.code;
+  const asSentence = (text) => `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}`;
   const element = (tag, properties) => Object.assign(document.createElement(tag), properties);
 
   /** Reads a value that outlasts the page, or writes it. Without storage it lasts as long as the page. */
@@ -74,7 +75,7 @@ const wallet = (() => {
     } catch {
       throw Object.assign(new Halt('This page’s server did not answer. Try again in a moment.'), { isUnanswered: true });
     }
-    if (!answer.ok) throw Object.assign(new Halt(content.detail), { problem: content.code });
+    if (!answer.ok) throw Object.assign(new Halt(path.startsWith('/admission/') ? asSentence(content.detail) : content.detail), { problem: content.code });
     return content;
   };
 

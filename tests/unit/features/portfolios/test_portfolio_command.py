@@ -117,6 +117,8 @@ async def test_purchase_page__plan_signed_step_by_step__buys_it_once(place, rate
         assert "&lt;b&gt;" in page
         fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page))
         place.post(place.ada, cluster_id=2, price_usd6=24 * USD)
+        batch = await web.get(f"/portfolio/{ben}/purchase", params=fields | {"batch": "atomic"})
+        assert (len(batch.json()["calls"]) > 2, batch.json()["hasMore"]) == (True, False)
         while (step := await web.get(f"/portfolio/{ben}/purchase", params=fields)).is_success:
             ben.transfer(step.json()["to"], 0, data=step.json()["data"])
         assert step.json()["detail"] == "All trades of this plan are made."

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -71,8 +72,8 @@ def reject(code: str, **options: Any) -> None:
 
 def _checked(code: str) -> str:
     """The code comes from an applicant, and becomes a part of a path."""
-    if not (code.isascii() and code.isalnum()):
-        raise click.UsageError(f"{code!r} is not a code, which has only letters and digits")
+    if not re.fullmatch("[0-9a-fA-F]{20}", code):
+        raise click.UsageError(f"{code!r} is not a code, which has 20 hexadecimal digits")
     return code.lower()
 
 
