@@ -36,7 +36,7 @@ def market(life, offered, record):
 
 
 async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
-    open_page, offered, life, terminal, admin, oracle_admin, keeper, issuer, holder, relayer
+    open_page, server, offered, life, terminal, admin, oracle_admin, keeper, issuer, holder, relayer
 ):
     page = await open_page("/cluster/1/offering", reviews=True)
     risks, portfolio = page.locator(".review .accept"), f"/portfolio/{holder.address}"
@@ -71,6 +71,12 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await expect(page.locator(".review .huge")).to_have_text("$1,000.00")
     await expect(risks).to_contain_text("Lenders are paid $50,0")
     await expect(page.locator(".review .grave")).to_have_count(0)
+    best, _, worst = (await server.get("/v1/clusters/1/outlook")).json()["cases"]
+    ends = dict.fromkeys(f"{(case['returnBps'] + 50) // 100}%" for case in (worst, best))
+    for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
+        await page.goto(path)
+        shown = page.locator(":is(.card, .head) .big").first
+        await expect(shown).to_contain_text(f"{' to '.join(ends)} a year".replace("-", "−"))
     await page.goto("/cluster/2")
     await check_first_screen(page, "unprotected", 300, ".risks >> text=The issuer decides alone")
     await page.goto(portfolio)

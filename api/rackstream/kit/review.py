@@ -70,5 +70,5 @@ def _point(term: str, names_cluster: bool) -> Point:
     if titled := _TITLED.fullmatch(term):
         cluster, title, text = titled.groups()
         return Point(term, f"{cluster}: {title}" if names_cluster else title, text)
-    text = term.removeprefix("Warning: ")
+    text = term.removeprefix("Warning: ").removeprefix("Caution: ")
     return Point(term, "", text[:1].upper() + text[1:])

@@ -16,8 +16,8 @@ from rackstream.formatting import price, utc
 from rackstream.types import BPS, ClusterId, Epoch
 
 STANDING_OFFER: Final = (
-    "Your offer stays open if the cluster defaults or is auctioned, when its shares can be worth"
-    " nothing. Cancel it then."
+    "Caution: Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
+    " worth nothing. Cancel it then."
 )
 
 
