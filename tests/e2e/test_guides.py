@@ -134,6 +134,7 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
         # The console exits with 0 after an error, so this must be its result.
         "investor": "You sold 200 shares",
         "issuer": "$200,000.00 paid for 2,000 shares",
+        "kyc-provider": "can mint test dollars",
         "lender": "$5,000.00 lent",
         "operator": "$1,000.00 paid to cluster 1",
         "reporter": "bond $10,000.00",

@@ -1,5 +1,6 @@
 """The admission service's routes, with a chain and a database."""
 
+import asyncio
 import secrets
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
@@ -21,6 +22,7 @@ from rackstream.settings import AdmissionsSettings
 from tests.support import built
 from tests.support.admissions import CHECK_URL, signature_of
 from tests.support.clock import ManualClock
+from tests.support.commands import Terminal
 from tests.support.marketplace import open_marketplace
 from tests.support.scenario import SHARE, USD
 
@@ -320,7 +322,9 @@ async def test_apply__too_many__is_refused_until_tomorrow(open_desk, applicant, 
 async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
     open_desk, place, applicant, deployer, kyc_provider
 ):
-    place.coin.configureMinter(kyc_provider, 10**15, sender=deployer)
+    command = Terminal(place.folder).ok
+    said = await asyncio.to_thread(command, f"dev minter {kyc_provider.address}", deployer)
+    assert "can mint test dollars" in said
     desk = await open_desk(faucet_day_usd=25_000)
 
     await desk.settled(await desk.apply(applicant, "dollars"))
