@@ -46,10 +46,10 @@ def service_parser(name: str, settings: type[ServiceEnvironment]) -> ArgumentPar
     )
 
 
-def load_settings(parser: ArgumentParser, settings: type[Settings]) -> Settings:
+def load_settings(parser: ArgumentParser, settings: type[Settings], **given: object) -> Settings:
     """The settings from the environment. If any is missing or wrong, exits with status 2."""
     try:
-        return load(settings)
+        return load(settings, **given)
     except ConfigurationError as error:
         parser.exit(2, f"{parser.prog}: {error.message} (see {parser.prog} --help)\n")
 

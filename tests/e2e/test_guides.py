@@ -22,12 +22,14 @@ from tests.e2e.installations import installed, newest_python
 from tests.support.ports import standing_ports
 
 DOCS = ROOT / "docs"
-PAGES = [ROOT / "README.md", DOCS / "library.md", *sorted((DOCS / "guides").glob("*.md"))]
+# tests/chaos/test_launch.py runs the launch.
+GUIDES = sorted(set(DOCS.glob("guides/*.md")) - {DOCS / "guides/launch.md"})
+PAGES = [ROOT / "README.md", DOCS / "library.md", *GUIDES]
 
 _BLOCK = re.compile(
     r"^(<!-- not run: .+ -->\n)?```(sh|console|pycon|python)\n((?s:.*?))^```$", re.MULTILINE
 )
-_COPIED = {"OFFER": r"offer ([0-9a-f]+):", "PROOF": r"0x[0-9a-f]{130}\b"}
+_COPIED = {"OFFER": r"offer ([0-9a-f]+):"}
 """The placeholders that a reader fills in from the output of the previous command."""
 
 
@@ -137,6 +139,5 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
         "kyc-provider": "can mint test dollars",
         "lender": "$5,000.00 lent",
         "operator": "$1,000.00 paid to cluster 1",
-        "reporter": "bond $10,000.00",
     }
     assert [page for page, text in said.items() if results[page] not in text] == []

@@ -21,7 +21,8 @@ import signal
 import sys
 import time
 from argparse import Namespace
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 import httpx
@@ -61,6 +62,7 @@ from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
     from rackstream.agent.prover import Prover
+    from rackstream.chain.record.directory import Directory
 
 _log = structlog.get_logger("rackstream.agent")
 
@@ -94,7 +96,13 @@ async def _check() -> int:
         meter = None if _is_recorded(settings) else _meter(settings, _FIRST_READING_SECONDS)
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
-    async with httpx.AsyncClient(verify=tls_context(), timeout=settings.request_timeout_s) as http:
+    async with (
+        httpx.AsyncClient(verify=tls_context(), timeout=settings.request_timeout_s) as http,
+        _with_published_reporters(settings) as (settings, directory),
+    ):
+        if directory:
+            with suppress(RackstreamError):
+                await directory.refresh()
         return await findings.report(
             preflight.examine(preflight.Plan(settings, agent, meter), http)
         )
@@ -134,15 +142,37 @@ async def _run_until_signal(settings: AgentSettings) -> int:
 
 async def _run(settings: AgentSettings) -> None:
     signer = settings.signer(settings.chain_id)
-    outbox = await _open_outbox(settings, signer.address)
-    try:
-        source = _source(settings, outbox.through_ms)
+    async with _with_published_reporters(settings) as (settings, directory):
+        outbox = await _open_outbox(settings, signer.address)
         try:
-            await _sample_and_send(settings, signer, outbox, source)
+            source = _source(settings, outbox.through_ms)
+            try:
+                await _sample_and_send(settings, signer, outbox, source, directory)
+            finally:
+                await source.close()
         finally:
-            await source.close()
+            outbox.close()
+
+
+@asynccontextmanager
+async def _with_published_reporters(
+    settings: AgentSettings,
+) -> AsyncIterator[tuple[AgentSettings, Directory | None]]:
+    """Settings without reporters get the directory's list, which changes in place."""
+    if settings.reporters or settings.rpc_url is None:
+        yield settings, None
+        return
+    # Imported here because other agents need no contracts.
+    from rackstream.chain.client import ChainClient
+    from rackstream.chain.record.directory import Directory
+
+    urls = map(str.strip, settings.rpc_url.split(","))
+    client = ChainClient(*urls, chain_id=settings.chain_id)
+    directory = Directory(client, settings.oracle, settings.platform_url)
+    try:
+        yield settings.model_copy(update={"reporters": directory.reporter_urls}), directory
     finally:
-        outbox.close()
+        await client.close()
 
 
 async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
@@ -175,7 +205,11 @@ async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
 
 
 async def _sample_and_send(
-    settings: AgentSettings, signer: Signer, outbox: Outbox, source: Source
+    settings: AgentSettings,
+    signer: Signer,
+    outbox: Outbox,
+    source: Source,
+    directory: Directory | None,
 ) -> None:
     """Work until cancelled; then store the collected samples."""
     async with httpx.AsyncClient(
@@ -239,6 +273,8 @@ async def _sample_and_send(
                 async with asyncio.TaskGroup() as tasks:
                     tasks.create_task(sampler.run())
                     tasks.create_task(sender.run())
+                    if directory:
+                        tasks.create_task(directory.follow(sender.update))
                     if prover:
                         tasks.create_task(prover.run())
             except* RackstreamError as errors:

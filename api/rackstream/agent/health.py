@@ -20,7 +20,7 @@ async def serving_health(
     agent: Address,
     sampler: Sampler,
     outbox: Outbox,
-    reporters: tuple[str, ...],
+    reporters: Sequence[str],
     unproven: Callable[[], Sequence[str]] = tuple,
 ) -> AsyncIterator[None]:
     """Serve while the context is open; without a port, do nothing. Raises PortTaken."""

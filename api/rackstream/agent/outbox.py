@@ -135,6 +135,12 @@ class Outbox:
     def close(self) -> None:
         self._db.close()
 
+    def deliver_to(self, reporters: Sequence[str]) -> None:
+        """Replace the list of reporters, as opening the file does. Raises OutboxUnavailable."""
+        with self._transaction():
+            self._set_reporters(reporters)
+        self._reporters = tuple(reporters)
+
     def append(self, make: Callable[[int], SignedBatch], stored_ms: int) -> SignedBatch:
         """Store the batch that `make` signs with the next sequence number. It is on disk on return.
 
@@ -289,10 +295,12 @@ class Outbox:
                     " select ?, sequence from batches",
                     (reporter,),
                 )
-        self._db.execute(
-            "delete from batches where not exists"
-            " (select 1 from deliveries where deliveries.sequence = batches.sequence)"
-        )
+        # Without any reporter, the batches wait for the first one.
+        if reporters:
+            self._db.execute(
+                "delete from batches where not exists"
+                " (select 1 from deliveries where deliveries.sequence = batches.sequence)"
+            )
         self._put("reporters", " ".join(reporters))
 
     def _end(self, reporter: str, sequence: int) -> None:

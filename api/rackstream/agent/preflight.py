@@ -45,6 +45,8 @@ async def examine(plan: Plan, http: httpx.AsyncClient) -> AsyncIterator[Finding]
         sampled, findings = await _read_gpus(plan.meter, frozenset(plan.settings.gpus))
         for finding in findings:
             yield finding
+    if not plan.settings.reporters:
+        yield bad("reporters", "none is known: check PLATFORM_URL and RPC_URL")
     for url in plan.settings.reporters:
         async for finding in _registration(plan, sampled, url, http):
             yield finding

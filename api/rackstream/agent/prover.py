@@ -96,9 +96,12 @@ class Prover:
     retry_seconds: float = RETRY_SECONDS
 
     def __post_init__(self) -> None:
-        self._enough = challenges_needed(len(self.reporters))
         self._hours: dict[Epoch, _Hour] = {}
         self._wake = asyncio.Event()
+
+    @property
+    def _enough(self) -> int:
+        return challenges_needed(len(self.reporters))
 
     @property
     def alerts(self) -> list[str]:

@@ -25,7 +25,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from enum import Enum, auto
 
@@ -35,6 +35,7 @@ import structlog
 from rackstream.agent.errors import OutboxUnavailable
 from rackstream.agent.outbox import Delivery, Outbox
 from rackstream.agent.unregistered_gpus import UnregisteredGpus
+from rackstream.concurrency import cancel
 from rackstream.domain.signing.codec import parse_hex
 from rackstream.errors import (
     InTheFuture,
@@ -139,7 +140,7 @@ class Sender:
 
     outbox: Outbox
     client: httpx.AsyncClient
-    reporters: tuple[str, ...]
+    reporters: Sequence[str]
     unregistered_gpus: UnregisteredGpus
     _: KW_ONLY
     retry_max_s: float
@@ -147,6 +148,7 @@ class Sender:
 
     def __post_init__(self) -> None:
         self._early: set[str] = set()
+        self._has_changed = asyncio.Event()
         self._new_batch = {reporter: asyncio.Event() for reporter in self.reporters}
 
     def wake(self) -> None:
@@ -154,14 +156,25 @@ class Sender:
         for event in self._new_batch.values():
             event.set()
 
+    async def update(self) -> None:
+        """Call this after `reporters` was changed in place. Raises OutboxUnavailable."""
+        if set(self.reporters) != self._new_batch.keys():
+            self.outbox.deliver_to(self.reporters)
+            self._new_batch = {reporter: asyncio.Event() for reporter in self.reporters}
+            self._has_changed.set()
+
     async def run(self) -> None:
         """Deliver until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            for reporter in self._new_batch:
-                tasks.create_task(self._deliver_to(reporter))
+            while True:
+                self._has_changed.clear()
+                running = [
+                    tasks.create_task(self._deliver_to(*to)) for to in self._new_batch.items()
+                ]
+                await self._has_changed.wait()
+                await cancel(*running)
 
-    async def _deliver_to(self, reporter: str) -> None:
-        new_batch = self._new_batch[reporter]
+    async def _deliver_to(self, reporter: str, new_batch: asyncio.Event) -> None:
         tries = skipped = spread_ms = 0
         own_part = random.random()  # noqa: S311 - spreads requests, nothing secret
         while True:

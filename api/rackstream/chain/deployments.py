@@ -223,7 +223,7 @@ def save(directory: Path, deployment: Deployment) -> Path:
     """Atomically write `deployment` to its chain's file; returns the path."""
     directory.mkdir(parents=True, exist_ok=True)
     path = path_of(directory, deployment.chain_id)
-    text = json.dumps(_document(deployment), indent=2) + "\n"
+    text = json.dumps(to_json(deployment), indent=2) + "\n"
     descriptor, temporary = tempfile.mkstemp(prefix=path.name, dir=directory)
     try:
         with os.fdopen(descriptor, "w") as file:
@@ -287,7 +287,7 @@ def _arguments(values: Mapping[str, Any]) -> dict[str, Argument]:
     return dict(values)
 
 
-def _document(deployment: Deployment) -> dict[str, Any]:
+def to_json(deployment: Deployment) -> dict[str, Any]:
     document: dict[str, Any] = {
         "chainId": deployment.chain_id,
         "stablecoin": deployment.stablecoin,

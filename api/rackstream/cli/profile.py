@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,22 +28,40 @@ profile = Noun("profile", "Choose the chain, deployment record and account that 
     show_default=True,
     help="The folder of the deployment record, or the https URL at which it is published.",
 )
+@click.option("--platform", metavar="URL", help="The platform's address, instead of --deployments.")
+@click.option("--yes", "-y", is_flag=True, help="Join that platform without a question.")
 @click.option("--account", metavar="ALIAS", help="The account that signs by default.")
 @click.option("--apply-url", metavar="URL", help="The platform's page for applying for admission.")
 def add(
-    name: str, rpc_url: str, deployments: str, account: str | None, apply_url: str | None
+    name: str,
+    rpc_url: str,
+    deployments: str,
+    platform: str | None,
+    yes: bool,
+    account: str | None,
+    apply_url: str | None,
 ) -> None:
     """Add or replace a profile, and use it. Commands then refuse a node of any other chain."""
     import asyncio
 
     from rackstream.chain.networks import network_name
+    from rackstream.chain.record.directory import file_url
+    from rackstream.features.platform.joining import join
     from rackstream.kit.cli import accounts, profiles
-    from rackstream.kit.cli.connection import chain_id_of, node_urls
+    from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls
 
     if account is not None:
         accounts.find_signer(account)
     chain_id = asyncio.run(chain_id_of(node_urls(rpc_url)))
-    if "://" not in deployments:
+    if platform is not None:
+        deployments = file_url(platform if "://" in platform else f"https://{platform}")
+        connection, say = (
+            Connection(node_urls(rpc_url), chain_id, deployments),
+            partial(click.echo, err=True),
+        )
+        page = asyncio.run(join(connection, say, asks=not yes))
+        apply_url = apply_url or page
+    elif "://" not in deployments:
         deployments = str(Path(deployments).expanduser().resolve())
     profiles.add(name, profiles.Profile(rpc_url, chain_id, deployments, account, apply_url))
     click.echo(f"Commands now use the profile {name}, on {network_name(chain_id)}.")

@@ -8,7 +8,9 @@ from argparse import ArgumentParser
 
 import click
 
+from rackstream.chain.record.directory import PATH
 from rackstream.chain.signer import KeySigner
+from rackstream.features.platform.joining import reporter_urls
 from rackstream.kit.cli import profiles
 from rackstream.kit.cli.accounts import find_signer
 from rackstream.kit.cli.connection import choose_connection, record_folder
@@ -35,6 +37,9 @@ def apply_profile(service: str, arguments: list[str]) -> list[str]:
         urls = connection.urls[:1] if service == "client" else connection.urls
         os.environ[f"{prefix}RPC_URL"] = ",".join(urls)
         os.environ[f"{prefix}DEPLOYMENTS_DIR"] = str(folder)
+        names_samples = any(word.startswith(("--rep", "--sam", "--arc")) for word in rest)
+        if service == "audit" and connection.deployments.endswith(PATH) and not names_samples:
+            rest += [f"--reporter={url}" for url in asyncio.run(reporter_urls(connection, _warn))]
         account = connection.account
         has_key = any(os.environ.get(prefix + name) for name in ("KEY", "KEYSTORE", "API_KEY"))
         needs_key = service == "client" and not has_key and isinstance(account, str)

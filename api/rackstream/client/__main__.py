@@ -27,7 +27,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.signer import describe_same_deposit, wait_until_idle
 from rackstream.client.chat import Answered, ask
-from rackstream.client.client import Balance, Client
+from rackstream.client.client import Balance, Client, offered_terms
 from rackstream.client.receipts import OwnReceipt, receipts, spending
 from rackstream.client.transport import PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
@@ -51,10 +51,13 @@ def main() -> int:
     arguments = parser.parse_args()
     known = load_settings(parser, ClientSettings)
     try:
-        url = getattr(arguments, "gateway", None)
+        url, given = getattr(arguments, "gateway", None), {}
+        if url and arguments.command in ("deposit", "session"):
+            with httpx.Client(base_url=url, timeout=known.timeout_s) as http:
+                given, url = {"gateway": offered_terms(http).gateway}, None
         if url and (known.has_only_api_key or arguments.command == "balance"):
             return _run_by_key(arguments, known)
-        settings = load_settings(parser, PayerSettings)
+        settings = load_settings(parser, PayerSettings, **given)
         terms = Terms.from_record(
             settings.deployments_dir, chain_id=settings.chain_id, gateway=settings.gateway
         )
@@ -87,6 +90,8 @@ def _parser() -> argparse.ArgumentParser:
     deposit.add_argument(
         "--again", action="store_true", help="even if you deposited the same in the last 24 hours"
     )
+    for command in (session, deposit):
+        command.add_argument("--gateway", help="a gateway's URL, which then names its account")
     balance = commands.add_parser("balance", help="show the balance")
     balance.add_argument(
         "--gateway", help="a gateway's URL: also show the API key's limit and expiry"

@@ -243,7 +243,10 @@ class Client:
                 f"the API key cannot pay {self._host}: {found.get('refusal') or causes}"
             )
         channel = VoucherChannel(
-            self._offered_terms(), self._key.signer, self._key.payer, limit_usd6=self.limit_usd6
+            offered_terms(self._http(), self._model),
+            self._key.signer,
+            self._key.payer,
+            limit_usd6=self.limit_usd6,
         )
         channel.open(state)
         self._spent_before_usd6 = state.spent_usd6
@@ -251,19 +254,9 @@ class Client:
 
     def _terms(self) -> Terms:
         with self._opening:
-            return self._offered_terms() if self._channel is None else self._channel.terms
-
-    def _offered_terms(self) -> Terms:
-        """The terms in the gateway's answer to a small request without payment."""
-        http = self._http()
-        try:
-            answer = http.post(CHAT_PATH, json=chat_request(http, "?", self._model, 1))
-        except httpx.TransportError as error:
-            raise GatewayUnavailable(self._host, reason_of(error)) from None
-        offers = answer.headers.get(PAYMENT_REQUIRED_HEADER)
-        if offers is None:
-            raise GatewayUnavailable(self._host, message_of(answer), has_answered=True)
-        return Terms.from_offers(PaymentRequired.from_header(offers))
+            if self._channel is None:
+                return offered_terms(self._http(), self._model)
+            return self._channel.terms
 
     @property
     def _channel_path(self) -> str:
@@ -292,3 +285,16 @@ def _base_url(text: str) -> str:
     if url.scheme not in ("http", "https") or not url.host:
         raise Malformed("url", text, "a URL such as https://gateway.example")
     return text.rstrip("/").removesuffix("/v1").rstrip("/")
+
+
+def offered_terms(http: httpx.Client, model: str | None = None) -> Terms:
+    """The terms in a gateway's answer to a small request without payment."""
+    host = http.base_url.host
+    try:
+        answer = http.post(CHAT_PATH, json=chat_request(http, "?", model, 1))
+    except httpx.TransportError as error:
+        raise GatewayUnavailable(host, reason_of(error)) from None
+    offers = answer.headers.get(PAYMENT_REQUIRED_HEADER)
+    if offers is None:
+        raise GatewayUnavailable(host, message_of(answer), has_answered=True)
+    return Terms.from_offers(PaymentRequired.from_header(offers))

@@ -8,6 +8,8 @@
 6. Sign the prices, and send the services coins for gas.
 7. Say what still differs from the file, such as a change whose notice runs.
 
+Steps 3 to 5 are for the issuer of a cluster. `parties.py` has the steps of the other parties.
+
 Each step reads the chain first, so the command can be interrupted and repeated. It keeps no state
 of its own but the cluster's id in the GPU manifest.
 """
@@ -22,34 +24,31 @@ from typing import Final
 
 from rackstream.chain import deployments, roles
 from rackstream.chain.batches import read_together
+from rackstream.chain.record import published
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict, PeerUnavailable
 from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.cluster_file import SPEC_FIELDS
+from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.shares.plans import issue
 from rackstream.formatting import shares, utc
-from rackstream.hosting import gas, own_platform, prices, successors
+from rackstream.hosting import gas, own_platform, parties, prices, successors
 from rackstream.hosting.config import Config
+from rackstream.hosting.parties import NOT_LIVE, WaitingForPlatform
 from rackstream.kit.cli.run import Run
 from rackstream.types import ClusterId, Epoch
 
 _REGISTRARS_FILE: Final = "registration.json"
-_NOT_LIVE: Final = (ClusterStatus.PROPOSED, ClusterStatus.FUNDING)
-
-
-class WaitingForPlatform(Conflict):
-    """The next step is for the platform's registrar or KYC provider."""
-
-    code = "waiting-for-platform"
 
 
 async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     """Raises WaitingForPlatform after it has printed what others must do."""
     platform, is_own = run.platform, config.platform is None
-    for warning in config.cluster.warnings():
+    for warning in config.own_cluster.warnings() if config.own_cluster else ():
         run.warn(f"warning: {warning}")
+    _keep_record(run, config)
     successors.ensure_keys(config)
     if (config.data / "logs").exists():
         # Services that have run need gas, whatever stops the other steps.
@@ -58,19 +57,65 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
     if is_own:
         terms = [term for sale in config.sales for term in prices.describe(sale)]
         await own_platform.deploy(run, config, terms)
+    if is_own and config.own_cluster is not None:
         await own_platform.admit_owner(run, run.address)
-    waiting = await successors.register_reporter(run, config)
+    waiting = await parties.equip_admissions(run, config) if "admissions" in config.services else []
+    waiting += await successors.register_reporter(run, config)
 
-    cluster_id = await _register(run, config)
-    gpus = GpuSet(ClusterId(cluster_id), config.gpus)
+    cluster_id = 0
+    if config.own_cluster is not None:
+        cluster_id = await _register(run, config)
+        waiting += await _issue(run, config, cluster_id)
+    elif config.listed is not None:
+        cluster_id = config.gpus.cluster_id
+        waiting += successors.unlisted_agent(config) + await parties.operator_steps(run, config)
+    elif is_own:
+        waiting += await parties.reporter_set_steps(platform)
+
+    if servers:
+        await prices.write_fleet(run, config, cluster_id, servers)
+    if is_own and "gateway" in config.services:
+        await own_platform.make_api_key(run, config)
+    await run.send(await gas.refill(platform.client, config))
+    waiting += await parties.announce(run, config, cluster_id)
+    run.say(await _summary(run, config, cluster_id, waiting), waiting=waiting)
+    run.report(clusterId=cluster_id or None)
+
+
+def _keep_record(run: Run, config: Config) -> None:
+    """Save a published record for the services. It must have all contracts of the saved one."""
+    if "://" not in (url := run.connection.deployments):
+        return
+    if deployments.path_of(config.records, config.chain_id).exists():
+        saved = deployments.load(config.records, config.chain_id)
+        published.require_addition(saved, run.platform.deployment, url, config.records)
+    if not run.mode.dry_run:
+        deployments.save(config.records, run.platform.deployment)
+
+
+async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]) -> str:
+    name, serve = config.path.name, "`rackstream serve` runs its services."
+    if waiting and config.own_cluster is not None:
+        return "\n  ".join([f"Cluster {cluster_id} still differs from {name}:", *waiting])
+    if waiting:
+        return "\n  ".join(["Your steps are done, and `rackstream serve` can run. Next:", *waiting])
+    if not cluster_id:
+        return f"The chain matches {name}. {serve}"
+    start = utc(epoch_start(Epoch((await run.platform.cluster(cluster_id)).first_epoch)))
+    return f"Cluster {cluster_id} matches {name}. It is measured from {start} on; {serve}"
+
+
+async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
+    """Take one's own registered cluster live. Returns what is still outstanding."""
+    platform, gpus = run.platform, GpuSet(ClusterId(cluster_id), config.gpus)
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
-    waiting += await successors.become_issuer(run, cluster_id)
+    waiting = await successors.become_issuer(run, cluster_id)
     # A manifest from a backup must not bring a replaced agent back.
     waiting += successors.unlisted_agent(config) or await _change_spec(run, config, cluster_id)
     status = (await platform.cluster(cluster_id)).status
     if not await platform.authority.is_operator(run.address, cluster_id):
-        if status not in _NOT_LIVE:
+        if status not in NOT_LIVE:
             raise Conflict(
                 f"{run.address} is not the operator of cluster {cluster_id}, and `apply` undoes no"
                 " revocation. The issuer can appoint it: `rackstream cluster appoint`"
@@ -79,32 +124,21 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
             await plans.appoint(platform, run.address, cluster_id, roles.OPERATOR, run.address)
         )
     await _go_live(run, config, gpus)
-    if status not in (*_NOT_LIVE, ClusterStatus.LIVE):
+    if status not in (*NOT_LIVE, ClusterStatus.LIVE):
         waiting.append(f"The cluster is {status.name.lower()}, so it sells nothing.")
-
-    if servers:
-        await prices.write_fleet(run, config, cluster_id, servers)
-    if is_own and "gateway" in config.services:
-        await own_platform.make_api_key(run, config)
-    await run.send(await gas.refill(platform.client, config))
-    if "://" in run.connection.deployments and not run.mode.dry_run:
-        deployments.save(config.records, platform.deployment)
-    start = utc(epoch_start(Epoch((await platform.cluster(cluster_id)).first_epoch)))
-    text = (
-        f"Cluster {cluster_id} matches {config.path.name}. It is measured from {start} on;"
-        " `rackstream serve` runs its services."
-    )
-    if waiting:
-        text = "\n  ".join(
-            [f"Cluster {cluster_id} still differs from {config.path.name}:", *waiting]
-        )
-    run.say(text, clusterId=cluster_id, waiting=waiting)
+    return waiting
 
 
 async def _register(run: Run, config: Config) -> int:
     """The id of the cluster, once it has its share and its funding is open."""
     platform, owner, cluster = run.platform, run.address, config.cluster
     cluster_id = await _find(run, config)
+    if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:
+        raise Conflict(
+            f"cluster {cluster_id} was offered, so its holders' Vehicle is the issuer. To operate"
+            f" it, keep only gpuManifest in [cluster], and add id = {cluster_id}",
+            value=cluster_id,
+        )
     if cluster_id is None or (await platform.cluster(cluster_id)).status is ClusterStatus.PROPOSED:
         if not await platform.authority.has_role(roles.REGISTRAR_ROLE, owner):
             await _ask_platform(run, config, needs_registrar=True)
@@ -162,13 +196,15 @@ async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:
     """Others' reporters get the manifest first. The machine's own gets it from `serve`."""
     platform, owner, cluster_id = run.platform, run.address, gpus.cluster_id
 
-    def submit() -> None:
-        gpu_manifests.submit_to_any(config.reporters, gpus)
+    urls = await parties.reporter_urls(platform, config)
 
-    first = submit if config.reporters else None
+    def submit() -> None:
+        gpu_manifests.submit_to_any(urls, gpus)
+
+    first = submit if urls else None
     state = await platform.cluster(cluster_id)
-    if state.status not in _NOT_LIVE:
-        if config.reporters and not run.mode.dry_run:
+    if state.status not in NOT_LIVE:
+        if urls and not run.mode.dry_run:
             try:
                 submit()
             except PeerUnavailable as error:
@@ -199,6 +235,8 @@ async def _ask_platform(run: Run, config: Config, *, needs_registrar: bool) -> N
             f"  rackstream investor admit --wallet {run.address} --reference REFERENCE --salt SALT"
             " --country NUMBER --class CLASS"
         )
+        if config.platform_file:
+            run.say("If the platform takes applications, run `rackstream investor apply` instead.")
     raise WaitingForPlatform("the cluster is not live yet: run this again when they have done so")
 
 

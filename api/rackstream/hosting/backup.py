@@ -73,6 +73,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     files = [
         *(config.path, config.path.with_name(environment.FILE), config.manifest, config.fleet),
         *(config.data / REFILLS_FILE, config.keys / API_KEY_FILE),
+        config.data / "admissions.token",
         *(sale.api_key_file for sale in config.sales if sale.api_key_file),
         deployments.path_of(config.records, config.chain_id),
     ]
@@ -199,6 +200,13 @@ def _require_same_machine(content: dict[str, Any], folder: Path, source: Path) -
                     value=stored[part],
                     limit=here,
                 )
+    # Founders and reporters have no cluster, so only their keys tell them apart.
+    own = set(map(accounts.address_in, folder.glob("keys/**/*.json")))
+    saved = {Signer(bytes.fromhex(secret)).address for secret in content["keys"].values()}
+    if stored.get("cluster") == "none" and own and not own & saved:
+        raise ConfigurationError(
+            f"{source} belongs to another party. Restore it in an empty folder"
+        )
 
 
 def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[str, object]:
@@ -211,6 +219,8 @@ def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[st
         with unreadable:
             record = json.loads(text_of(f"deployments/{found['chain']}.json") or "")
             found["platform"] = record["contracts"]["Authority"]["address"]
+        if "cluster" not in document:
+            return found | {"cluster": "none"}
         manifest = os.path.normpath(document["cluster"]["gpuManifest"])
         found["cluster"] = json.loads(text_of(manifest) or "")["clusterId"]
     return found

@@ -15,9 +15,9 @@ import click
 from rackstream.hosting.environment import adopt_environment
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import SETTINGS, Group, PlainCommand
-from rackstream.kit.cli.options import InputFile, SixDecimals, json_option
+from rackstream.kit.cli.options import InputFile, SixDecimals, Wallet, json_option
 
-_KEYS: Final = ("api", "keeper", "gas", "agent", "reporter", "gateway", "owner")
+_KEYS: Final = ("api", "keeper", "gas", "agent", "reporter", "gateway", "admissions", "owner")
 
 
 def _with_environment(ctx: click.Context, _: click.Parameter, path: Path) -> Path:
@@ -43,14 +43,32 @@ _file_option: Final = click.option(
 @click.option(
     "--platform",
     metavar="own|URL|FOLDER",
-    help="The deployment record of the platform to join. Default: your own, on a test network.",
+    help="The address or the deployment record of the platform to join. Default: your own.",
 )
+@click.option(
+    "--as",
+    "party",
+    type=click.Choice(["operator", "founder", "reporter"]),
+    default="operator",
+    show_default=True,
+    help="An operator runs GPUs. A founder runs a platform's pages, keeper and admissions.",
+)
+@click.option(
+    "--cluster",
+    "cluster_id",
+    type=click.IntRange(1, 2**32 - 1),
+    metavar="ID",
+    help="Operate this cluster, such as an offered one. Default: register your own.",
+)
+@click.option("--url", metavar="URL", help="The https URL of your gateway, pages or reporter.")
+@click.option("--stablecoin", type=Wallet(), help="For a founder. Default: a new test dollar.")
+@click.option("--safe", type=Wallet(), help="For a founder: a Safe that gets all roles.")
 @click.option(
     "--reporter",
     "reporters",
     metavar="URL",
     multiple=True,
-    help="A reporter of that platform. Name all of them.",
+    help="A reporter of that platform. Name all of them. Default: the published ones.",
 )
 @click.option(
     "--model-server",
@@ -84,8 +102,9 @@ _file_option: Final = click.option(
     help="An account of yours to own the cluster. Default: a new key with its password on disk.",
 )
 @_file_option
+@_yes_option
 def init(path: Path, **given: Any) -> None:
-    """Write rackstream.toml, keys and the list of this machine's GPUs. It sends nothing.
+    """Write rackstream.toml, keys and an operator's list of GPUs. It sends nothing.
 
     At a terminal, it asks for node, platform and model server unless --rpc-url is given.
     """
@@ -102,8 +121,7 @@ def init(path: Path, **given: Any) -> None:
         _ask(given, OWN_PLATFORM)
     given["platform"] = given["platform"] or OWN_PLATFORM
     given["name"] = given["name"] or path.resolve().parent.name or "GPU cluster"
-    if given["platform"] != OWN_PLATFORM and not given["reporters"]:
-        raise click.UsageError("--platform needs the platform's reporters: add --reporter URL")
+    _check_party(given, given["platform"] == OWN_PLATFORM)
     if not all(url.startswith(("http://", "https://")) for url in given["reporters"]):
         raise click.UsageError("--reporter must begin with http:// or https://")
     if given["dcgm_url"] and given["amd_url"]:
@@ -112,17 +130,53 @@ def init(path: Path, **given: Any) -> None:
         asyncio.run(scaffold.create(path.resolve(), scaffold.Answers(**given), click.echo))
 
 
+def _check_party(given: dict[str, Any], is_own: bool) -> None:
+    """Also turns a platform's address into the URL of its file."""
+    from rackstream.chain.record.directory import PATH, file_url
+
+    party = given["party"]
+    if not is_own and not given["reporters"]:
+        given["platform"] = file_url(given["platform"])
+    is_published = "://" in given["platform"] and given["platform"].endswith(PATH)
+    joins = party == "reporter" or given["cluster_id"]
+    for is_wrong, text in (
+        (party == "founder" and not is_own, "--as founder and --platform exclude each other"),
+        (joins and is_own, "name the platform to join with --platform"),
+        (
+            not (is_own or is_published or given["reporters"]),
+            "--platform needs the platform's reporters: add --reporter URL",
+        ),
+        (party != "operator" and not given["url"], f"--as {party} needs --url"),
+        (
+            party != "operator" and (given["cluster_id"] or given["model_servers"]),
+            "--cluster and --model-server are for an operator",
+        ),
+        (
+            party == "operator" and given["url"] and not given["model_servers"],
+            "--url needs --model-server",
+        ),
+        (
+            party != "founder" and (given["stablecoin"] or given["safe"]),
+            "--stablecoin and --safe are for a founder",
+        ),
+    ):
+        if is_wrong:
+            raise click.UsageError(text)
+
+
 def _ask(given: dict[str, Any], own: str) -> None:
     def urls(question: str, default: str | None = None) -> list[str]:
         answer: str = click.prompt(question, default, show_default=False, err=True)
         return answer.replace(",", " ").split()
 
     given["rpc_url"] = click.prompt("URL of a node of the chain", err=True).strip()
-    question = "URL of the record of the platform to join, or your own on a test network"
+    if given["party"] == "founder":
+        return
+    question = "Address of the platform to join, or your own on a test network"
     given["platform"] = given["platform"] or click.prompt(question, own, err=True).strip()
     if given["platform"] != own and not given["reporters"]:
-        given["reporters"] = urls("URLs of its reporters")
-    if not given["model_servers"]:
+        given["reporters"] = urls("URLs of its reporters (empty for the published ones)", "")
+    if not given["model_servers"] and given["party"] == "operator":
         given["model_servers"] = urls("URL of your model server (empty for none)", "")
 
 
@@ -148,16 +202,17 @@ def apply(path: Path, yes: bool, dry_run: bool, is_json: bool) -> None:
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
 @_file_option
 @click.option("--systemd", is_flag=True, help="Print a systemd unit for this command instead.")
-def serve(path: Path, systemd: bool) -> None:
+@click.option("--caddyfile", is_flag=True, help="Print Caddy's configuration for TLS instead.")
+def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
     """Run the services in rackstream.toml, restart those that die, and refill their gas.
 
     A service's own environment variable, such as RACKSTREAM_GATEWAY_PORT, outranks the file.
     """
-    from rackstream.hosting import config, serve
+    from rackstream.hosting import config, proxy, serve
 
     file = config.read(path)
-    if systemd:
-        click.echo(serve.systemd_unit(file))
+    if systemd or caddyfile:
+        click.echo(serve.systemd_unit(file) if systemd else proxy.caddyfile(file))
         return
     with suppress(KeyboardInterrupt):
         serve.serve(file, click.echo)

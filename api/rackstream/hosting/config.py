@@ -11,17 +11,22 @@ from pydantic import AliasChoices
 from pydantic.alias_generators import to_camel
 
 from rackstream.chain import deployments
+from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import PATH, Directory
 from rackstream.config_files import Problems, as_table, check_keys, read_table, refuse, text_in
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.payments.prices import Price
-from rackstream.domain.signing.codec import parse_uint
+from rackstream.domain.signing.announcements import parse_public_url
+from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, InvalidInput, Malformed
-from rackstream.features.clusters import cluster_file
+from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.payments.fleet_file import server_url
+from rackstream.features.platform.rollout import ROLES
 from rackstream.kit.cli.connection import Connection, node_urls
 from rackstream.settings import (
+    AdmissionsSettings,
     AgentSettings,
     GatewaySettings,
     KeeperSettings,
@@ -29,6 +34,7 @@ from rackstream.settings import (
     ServiceEnvironment,
     WebSettings,
 )
+from rackstream.types import Address
 
 OWN_PLATFORM: Final = "own"
 
@@ -45,11 +51,18 @@ SERVICES: Final = {
     "agent": ServiceKind("agent", AgentSettings),
     "gateway": ServiceKind("gateway", GatewaySettings),
     "keeper": ServiceKind("keeper", KeeperSettings),
+    "admissions": ServiceKind("admissions", AdmissionsSettings),
     "web": ServiceKind("web", WebSettings),
 }
 """The services by the name of their section."""
 
-_TOP_KEYS: Final = {"rpcUrl", "chainId", "platform", "reporters", "account", "cluster", "sell"}
+_PUBLIC: Final = ("reporter", "gateway", "web")
+"""The services that can have a `publicUrl`."""
+
+_TOP_KEYS: Final = {
+    "rpcUrl", "chainId", "platform", "reporters", "account", "cluster", "sell", "gas", "stablecoin",
+    "roles",
+}  # fmt: skip
 _SALE_KEYS: Final = {"url", "models", "input", "output", "apiKeyFile", "gpus"}
 
 _DERIVED: Final = {
@@ -74,7 +87,11 @@ class Sale:
 class Config:
     """The file's content. `platform` is the URL or folder of another party's deployment record, or
     None for one's own. `services` has the settings of each service to run, by their field.
-    `weekly_cap_wei` limits the refills of gas; None if there are none."""
+    `weekly_cap_wei` limits the refills of gas; None if there are none.
+
+    `own_cluster` is the cluster that the account issues, and `listed` has the GPUs of the cluster
+    that it operates. A founder or a reporter has neither.
+    """
 
     path: Path
     rpc_url: str = field(repr=False)
@@ -82,16 +99,34 @@ class Config:
     platform: str | None
     reporters: tuple[str, ...]
     account: str
-    cluster: ClusterFile
+    own_cluster: ClusterFile | None
+    listed: GpuSet | None
     manifest: Path
     sales: tuple[Sale, ...]
     services: Mapping[str, Mapping[str, str]] = field(repr=False)
     weekly_cap_wei: int | None
+    public_urls: Mapping[str, str]
+    stablecoin: Address | None
+    roles: Mapping[str, Address]
+
+    @property
+    def cluster(self) -> ClusterFile:
+        assert self.own_cluster is not None
+        return self.own_cluster
 
     @property
     def gpus(self) -> GpuSet:
-        assert self.cluster.gpus is not None
-        return self.cluster.gpus
+        assert self.listed is not None
+        return self.listed
+
+    @property
+    def platform_file(self) -> str | None:
+        """The URL of another party's platform file, if `platform` is one."""
+        url = self.platform or ""
+        return url if "://" in url and url.endswith(PATH) else None
+
+    def directory(self, platform: Platform) -> Directory:
+        return Directory(platform.client, platform.oracle.address, self.platform_file)
 
     @property
     def keys(self) -> Path:
@@ -138,20 +173,21 @@ def read(path: Path) -> Config:
         )
     document, problems, folder = read_table(path), Problems(), path.resolve().parent
     check = problems.check
-    check_keys(document, {*_TOP_KEYS, *SERVICES, "gas"}, path.name, problems.add)
+    check_keys(document, {*_TOP_KEYS, *SERVICES}, path.name, problems.add)
     rpc_url, chain_id = check(_node, document), check(_chain_id, document)
     platform, account = check(text_in, document, "platform"), check(text_in, document, "account")
     reporters = check(_reporters, document)
-    table = check(_table, document, "cluster")
-    cluster = None if table is None else cluster_file.parse(table, folder, problems)
-    manifest = check(_manifest, table, folder) if cluster else None
+    cluster, gpus, manifest = _cluster(document, folder, problems)
+    public_urls = (chain_id and check(_public_urls, document, chain_id)) or {}
+    stablecoin = check(parse_address, document.get("stablecoin"), "stablecoin")
+    roles = _roles(document, problems)
     sales = _sales(document.get("sell", []), folder, problems)
     services = {name: _settings(document, name, problems) for name in SERVICES if name in document}
     if "gateway" in services and not document.get("sell"):
         problems.add(InvalidInput("[gateway] has nothing to sell: add a [[sell]], or remove it"))
     weekly_cap_wei = check(_weekly_cap, document) if "gas" in document else None
     problems.raise_any(str(path))
-    assert rpc_url and chain_id and account and cluster and manifest  # noqa: PT018
+    assert rpc_url and chain_id and account  # noqa: PT018
     return Config(
         folder / path.name,
         rpc_url,
@@ -160,10 +196,14 @@ def read(path: Path) -> Config:
         reporters or (),
         account,
         cluster,
-        manifest,
+        gpus,
+        manifest or folder / "gpus.json",
         sales,
         services,
         weekly_cap_wei,
+        public_urls,
+        stablecoin,
+        roles,
     )
 
 
@@ -181,7 +221,7 @@ def _settings(document: Mapping[str, Any], service: str, problems: Problems) -> 
     table = problems.check(_table, document, service) or {}
     names = SERVICES[service].settings.model_fields.keys() - _DERIVED
     known = {to_camel(name): name for name in names}
-    check_keys(table, known, f"[{service}]", problems.add)
+    check_keys(table, {*known, *["publicUrl"] * (service in _PUBLIC)}, f"[{service}]", problems.add)
     if "port" in table and not (type(table["port"]) is int and 1 <= table["port"] <= 65_535):
         problems.add(Malformed(f"port in [{service}]", table["port"], "1 to 65535"))
     return {
@@ -219,6 +259,44 @@ def _weekly_cap(document: Mapping[str, Any]) -> int:
     return millionths * 10**12
 
 
+def _cluster(
+    document: Mapping[str, Any], folder: Path, problems: Problems
+) -> tuple[ClusterFile | None, GpuSet | None, Path | None]:
+    """The description of one's own cluster, the GPUs, and their file."""
+    check = problems.check
+    if not document.keys() & {"cluster", "agent", "gateway"}:
+        return None, None, None
+    if (table := check(_table, document, "cluster")) is None:
+        return None, None, None
+    if "id" in table:
+        check_keys(table, {"id", "gpuManifest"}, "[cluster] with an id", problems.add)
+        manifest = check(_manifest, table, folder)
+        return (
+            None,
+            check(gpu_manifests.read, manifest, check(parse_uint, table["id"], "id")),
+            manifest,
+        )
+    cluster = cluster_file.parse(table, folder, problems)
+    return (cluster, cluster.gpus, check(_manifest, table, folder)) if cluster else (None,) * 3
+
+
+def _public_urls(document: Mapping[str, Any], chain_id: int) -> dict[str, str]:
+    tables = {name: table for name in _PUBLIC if isinstance(table := document.get(name), dict)}
+    return {
+        name: parse_public_url(table["publicUrl"], chain_id)
+        for name, table in tables.items()
+        if "publicUrl" in table
+    }
+
+
+def _roles(document: Mapping[str, Any], problems: Problems) -> dict[str, Address]:
+    """The holders by their field of `RoleHolders`."""
+    table = problems.check(as_table, document.get("roles", {}), "roles") or {}
+    check_keys(table, set(map(to_camel, ROLES)), "[roles]", problems.add)
+    found = {role: problems.check(parse_address, table.get(to_camel(role)), role) for role in ROLES}
+    return {role: holder for role, holder in found.items() if holder}
+
+
 def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
     for key in sorted(cluster.keys() & {"offering", "issuer"}):
         raise InvalidInput(
@@ -229,7 +307,9 @@ def _manifest(cluster: Mapping[str, Any], folder: Path) -> Path:
 
 
 def _reporters(document: Mapping[str, Any]) -> tuple[str, ...]:
-    urls = _texts(document, "reporters", "reporter" not in document)
+    is_published = str(document.get("platform")).endswith(PATH)
+    is_required = "cluster" in document and "reporter" not in document and not is_published
+    urls = _texts(document, "reporters", is_required)
     if not all(url.startswith(("http://", "https://")) for url in urls):
         raise InvalidInput("each of reporters must begin with http:// or https://")
     return urls

@@ -24,11 +24,13 @@ from rackstream.types import Address
 
 PLATFORM_GAS: Final = 65_000_000
 CLUSTER_GAS: Final = 8_000_000
+JOINING_GAS: Final = 1_000_000
 
 WEEKLY_GAS: Final = {
-    "reporter": 168 * 100_000,  # a report an hour
+    "reporter": 168 * 240_000,  # an hourly report, and its finalisation
     "gateway": 200 * 100_000,  # collections
     "keeper": 168 * 130_000,  # a distribution an hour
+    "admissions": 100 * 200_000,
 }
 
 REFILLS_FILE: Final = "refills.json"
@@ -63,10 +65,10 @@ def weekly_cap_gas(services: Collection[str]) -> int:
     return 2 * sum(gas for name, gas in WEEKLY_GAS.items() if name in services)
 
 
-def needed_gas(services: Collection[str], *, deploys: bool) -> dict[str, int]:
+def needed_gas(services: Collection[str], *, deploys: bool, registers: bool) -> dict[str, int]:
     """Gas by purpose, for the set-up and the first week."""
     return {
-        "set-up": CLUSTER_GAS + (PLATFORM_GAS if deploys else 0),
+        "set-up": (CLUSTER_GAS if registers else JOINING_GAS) + (PLATFORM_GAS if deploys else 0),
         **{f"{name}, a week": gas for name, gas in WEEKLY_GAS.items() if name in services},
     }
 

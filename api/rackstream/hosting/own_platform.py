@@ -1,4 +1,4 @@
-"""The parts of `rackstream apply` that only the owner of a platform on a test network does."""
+"""The parts of `rackstream apply` that only the founder of a platform does."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.record import recording, verification
+from rackstream.chain.roles import ADMIN_ROLE
 from rackstream.domain.payments.api_key import ApiKey
+from rackstream.errors import DeploymentError
 from rackstream.features.payments import plans as payments
 from rackstream.features.platform import rollout
 from rackstream.features.platform.plans import mint
@@ -35,42 +37,70 @@ def require_test_network(chain_id: int) -> None:
     """Raise DeploymentError on a chain whose dollars are money."""
     rollout.require_test_network(
         chain_id,
-        "There, join a platform, or deploy one with separate roles: `rackstream platform deploy`",
+        "There, join a platform, or found one with separate roles: `rackstream init --as founder"
+        " --stablecoin ADDRESS`",
     )
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
     """Deploy what is missing. Its one question covers all that follows, with `prices`."""
     platform = run.platform
-    require_test_network(platform.chain_id)
+    if config.stablecoin is None or config.listed is not None:
+        require_test_network(platform.chain_id)
     if not platform.deployment.contracts and not run.mode.dry_run:
         await _require_gas(run, config)
     await recording.recover(platform)
     await verification.verify(platform, platform.record_path())
     if await rollout.has_roles(platform):
-        return
-    terms = [
-        "You become a platform with test dollars, and hold all its roles.",
-        *config.cluster.describe(),
-        *prices,
-    ]
-    rest = [
-        "Send the services coins for a week's gas.",
-        "Register your reporter, with a bond of test dollars.",
-        "Register the cluster, issue all its shares to you, and take it live.",
-    ]
+        hands_over = config.roles.get("admin", run.address) != run.address
+        if not (hands_over and await platform.authority.has_role(ADMIN_ROLE, run.address)):
+            return
+    holders = await _holders(run, config)
+    await rollout.choose_stablecoin(platform, config.stablecoin, not config.stablecoin)
+    terms, rest = [], ["Send the services coins for a week's gas."]
+    if config.own_cluster is not None:
+        terms = [
+            "You become a platform with test dollars, and hold all its roles.",
+            *config.cluster.describe(),
+            *prices,
+        ]
+        rest += [
+            "Register your reporter, with a bond of test dollars.",
+            "Register the cluster, issue all its shares to you, and take it live.",
+        ]
 
     async def planner() -> Plan:
-        plan = await rollout.deploy(platform, run.address, rollout.RoleHolders.all_to(run.address))
-        return replace(plan, terms=terms, later=[*plan.later, *rest] if plan.later else [])
+        plan = await rollout.deploy(platform, run.address, holders)
+        later = [*plan.later, *rest] if plan.later else []
+        return replace(plan, terms=terms or plan.terms, later=later)
 
     if await run.send(planner):
         run.asks = False
 
 
+async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
+    """With real money, raises DeploymentError if this machine or a single key would rule."""
+    named = {role: config.roles.get(role, run.address) for role in rollout.ROLES}
+    providers = [] if config.stablecoin else [run.address]
+    if "admissions" in config.services:
+        providers.append(ensure_key(config.keys, "admissions"))
+    if config.stablecoin:
+        own = {run.address, *map(accounts.address_in, config.keys.glob("*.json"))}
+        accounts_named = set(named.values())
+        is_alone = len(accounts_named) == 1 and not await run.platform.client.code_at(
+            named["admin"]
+        )
+        if is_alone or own & accounts_named:
+            raise DeploymentError(
+                "with real money, no role may go to a key of this machine, and not all to one key."
+                f" Name separate accounts or a deployed Safe under [roles] in {config.path.name}"
+            )
+    return rollout.RoleHolders(**named, kyc_providers=providers)
+
+
 async def _require_gas(run: Run, config: Config) -> None:
     client = run.platform.client
-    needs = gas.needed_gas(config.services, deploys=True)
+    needs = gas.needed_gas(config.services, deploys=True, registers=config.own_cluster is not None)
     needed = sum(needs.values()) * await gas.wei_per_gas(client) + (config.weekly_cap_wei or 0)
     if (held := await client.balance_of(run.address)) < needed:
         raise InsufficientFunds(

@@ -74,18 +74,27 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
     keystore = keystore_of(config.keys, name)
     record = deployments.load(config.records, config.chain_id)
     own_reporter = [urls["reporter"]] if "reporter" in urls else []
+    public = urls | dict(config.public_urls)
     settings = {
         "chain_id": str(config.chain_id),
         "rpc_urls": config.rpc_url,
         "deployments_dir": str(config.records),
         "oracle": str(record.address_of("MetricsOracle")),
-        "cluster_id": str(config.gpus.cluster_id),
         "reporters": ",".join([*own_reporter, *config.reporters]),
         "keystore": str(keystore),
         "keystore_password_file": str(password_file_of(keystore)),
         "data_dir": str(config.data / name),
         "fleet": str(config.fleet),
     }
+    if config.listed is not None:
+        settings["cluster_id"] = str(config.gpus.cluster_id)
+    is_published = config.platform is None and "web" in config.public_urls
+    if platform_url := urls["web"] if is_published else config.platform_file:
+        settings |= {"platform_url": platform_url, "rpc_url": config.rpc_url}
+    if "web" in urls:
+        settings["origins"] = public["web"]
+    if "admissions" in urls:
+        settings["admissions_url"] = urls["admissions"]
     if (following := newest_of(config.keys, name)) != keystore:
         # A key that is being replaced gets no more coins.
         settings["transmitter_keystore"] = str(following)
@@ -95,9 +104,9 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
         second = int(restored.read_text(encoding="utf-8"))
         settings |= {"restored_at": str(second), "first_sequence": str(int(time.time() * 1_000))}
     if name == "gateway" and "web" in urls:
-        settings["cors_origins"] = urls["web"]
+        settings["cors_origins"] = public["web"]
     if name == "web" and "gateway" in urls:
-        settings["gateway_url"] = urls["gateway"]
+        settings["gateway_url"] = public["gateway"]
     if name == "keeper" and config.platform is None:
         settings["turn_s"] = "0"
     if config.services[name].get("source") == "self-made":
@@ -105,9 +114,10 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
             "anchor_ms": str(min(gpu.from_ms for gpu in config.gpus)),
             "silent_until_ms": str(int(time.time() * 1_000)),
             "loop": "true",
-            "idle_watts": str(config.cluster.spec["gpuIdlePowerWatts"]),
-            "peak_watts": str(config.cluster.spec["gpuMaxPowerWatts"]),
         }
+        if config.own_cluster is not None:
+            settings["idle_watts"] = str(config.cluster.spec["gpuIdlePowerWatts"])
+            settings["peak_watts"] = str(config.cluster.spec["gpuMaxPowerWatts"])
     known = SERVICES[name].settings.model_fields
     return {setting: value for setting, value in settings.items() if setting in known}
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.chain import roles
-from rackstream.chain.contracts import InferencePayments
+from rackstream.chain.contracts import ClusterShare, InferencePayments, Stablecoin
 from rackstream.chain.plan import Plan, Step
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import ConfigurationError, RackstreamError
@@ -37,6 +37,7 @@ from rackstream.hosting.keystores import (
     write_private,
 )
 from rackstream.hosting.own_platform import admit_owner
+from rackstream.hosting.parties import appointment
 from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
 from rackstream.keys import refuse_well_known
@@ -56,6 +57,8 @@ _TERMS: Final = {
     "session": "The API key in keys/ stops working, and its uncollected charges are lost. Other"
     " customers are not affected.",
     "keeper": _UNAFFECTED,
+    "admissions": "Investors stay admitted. Nobody new is admitted until the admin has made the new"
+    " key a KYC provider. If the key was stolen, have compliance review its admissions.",
     "gas": f"{_UNAFFECTED} This week's refills still count against the cap.",
     "reporter": f"{_UNAFFECTED} The old key signs reports for another day. Whoever has it can"
     " forfeit your bond, also later.",
@@ -72,7 +75,7 @@ _TERMS: Final = {
 _FOLLOWERS: Final = {"gateway": ("session",), "owner": ("session", "reporter")}
 """The keys that are bound to a key, and are replaced with it."""
 
-_RESTARTING: Final = ("keeper", "reporter", "gateway", "owner")
+_RESTARTING: Final = ("keeper", "admissions", "reporter", "gateway", "owner")
 
 _COLLECTING_SECONDS: Final = 120
 _CHANNELS_CHECKED: Final = 200
@@ -122,7 +125,13 @@ async def _require_fit(run: Run, config: Config, new: Address) -> None:
     refuse_well_known(new, config.chain_id)
     if new == run.address:
         raise ConfigurationError(f"{new} is the owner already")
-    shares = await (await platform.share(config.gpus.cluster_id)).balance_of(run.address)
+    if config.listed is None:
+        return
+    cluster_id = config.gpus.cluster_id
+    if config.own_cluster is None and not await platform.authority.is_operator(new, cluster_id):
+        step = await appointment(platform, cluster_id, new)
+        raise ConfigurationError(f"{new} must be the cluster's operator first. {step}")
+    shares = await (await platform.share(cluster_id)).balance_of(run.address)
     if shares and config.platform is not None and not await platform.identity.can_receive(new):
         raise ConfigurationError(
             f"{new} cannot receive your shares. Ask the platform's KYC provider to admit it, then"
@@ -137,6 +146,8 @@ async def _renew(run: Run, config: Config, name: str) -> None:
         gateway = keystore_of(keys, "gateway")
         at = address_in(gateway) if name == "session" and gateway.exists() else key
         await run.send(Plan.of(payments.step("revoke", key, at, text=f"Revoke the key {key}.")))
+        if name == "admissions":
+            await _renounce(run, str(old))
         # A thief may be faster.
         with suppress(RackstreamError):
             await _sweep(run, str(old), run.address)
@@ -153,6 +164,17 @@ async def _renew(run: Run, config: Config, name: str) -> None:
         gpu_manifests.write(config.manifest, GpuSet(config.gpus.cluster_id, gpus))
 
 
+async def _renounce(run: Run, account: str) -> None:
+    """End a key's role as KYC provider. If its coins were stolen, the owner sends it the fee."""
+    signer, authority = find_signer(account), run.platform.authority
+    if await authority.has_role(roles.KYC_PROVIDER_ROLE, signer.address):
+        fee = _TRANSFER_GAS * await gas.wei_per_gas(authority.client)
+        if await authority.client.balance_of(signer.address) < fee:
+            await run.send(Plan.of(Step(signer.address, b"", "Send the old key a fee.", wei=fee)))
+        step = authority.step("renounceRole", roles.KYC_PROVIDER_ROLE, signer.address, text="")
+        await signer.send(authority.client, step)
+
+
 async def _sweep(run: Run, account: str, to: Address) -> None:
     client, signer = run.platform.client, find_signer(account)
     wei = await client.balance_of(signer.address) - _TRANSFER_GAS * await gas.wei_per_gas(client)
@@ -163,30 +185,33 @@ async def _sweep(run: Run, account: str, to: Address) -> None:
 
 async def _hand_over(run: Run, config: Config, to: str | None) -> None:
     """Move what the owner holds to a new account. A repeated run sends only the rest."""
-    platform, old, cluster_id = run.platform, run.address, config.gpus.cluster_id
+    platform, old = run.platform, run.address
     authority, grants, renouncements = platform.authority, [], []
     new = find_signer(to).address if to else ensure_key(config.keys, f"owner{NEXT}")
-    if config.platform is None:
+    if config.platform is None and config.own_cluster is not None:
         await admit_owner(run, new)
-    operator = roles.over(roles.OPERATOR, cluster_id)
-    for role in (operator, roles.KYC_PROVIDER_ROLE, roles.REPLACEMENT_ROLE, *ROLES.values()):
+    held = [roles.KYC_PROVIDER_ROLE, roles.REPLACEMENT_ROLE, *ROLES.values()]
+    tokens: list[tuple[Stablecoin | ClusterShare, str]] = [(platform.stablecoin, "dollars")]
+    if config.listed is not None:
+        held.insert(0, roles.over(roles.OPERATOR, config.gpus.cluster_id))
+        tokens.insert(0, (await platform.share(config.gpus.cluster_id), "shares"))
+    for role in held:
         is_held, delay = await authority.read("hasRole", role, old)
-        if is_held:
+        if is_held and not await authority.has_role(role, new):
             grants.append(authority.encode("grantRole", role, new, delay))
+        if is_held:
             renouncements.append(authority.encode("renounceRole", role, old))
     steps = []
-    for token, what in (
-        (await platform.share(cluster_id), "shares"),
-        (platform.stablecoin, "dollars"),
-    ):
+    for token, what in tokens:
         if amount := await token.balance_of(old):
             steps.append(token.step("transfer", new, amount, text=f"Move your {what} to {new}."))
     if (
         config.platform is None
+        and config.stablecoin is None
         and await (coin := platform.contract("TestUsd")).read("owner") == old
     ):
         steps.append(coin.step("configureMinter", new, UINT256_MAX, text=f"Let {new} mint."))
-    if grants:
+    if renouncements:
         calls = grants + renouncements
         steps.append(authority.step("multicall", calls, text=f"Move your roles to {new}."))
     await run.send(Plan(steps))

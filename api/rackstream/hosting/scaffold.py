@@ -8,20 +8,24 @@
 
 from __future__ import annotations
 
-import json
 import os
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
+
+from pydantic.alias_generators import to_camel
 
 from rackstream.config_files import read_text
+from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.clusters.gpu_models import find_gpu_model, gpu_model_or_guess
 from rackstream.features.clusters.template import cluster_lines, line
 from rackstream.features.payments.model_servers import ModelServer, discover
+from rackstream.features.platform.joining import join
+from rackstream.features.platform.rollout import ROLES
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
 from rackstream.hosting.config import OWN_PLATFORM, SERVICES
@@ -31,6 +35,7 @@ from rackstream.hosting.own_platform import require_test_network
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls, open_platform
 from rackstream.kit.processes import is_listening
+from rackstream.types import Address
 
 _MANIFEST: Final = "gpus.json"
 _AGENT_PORT: Final = 8_400
@@ -53,143 +58,202 @@ class Answers:
     dcgm_url: str | None
     amd_url: str | None
     account: str | None
+    party: Literal["operator", "founder", "reporter"]
+    cluster_id: int | None
+    url: str | None
+    stablecoin: Address | None
+    safe: Address | None
+    yes: bool
+
+    @property
+    def is_own(self) -> bool:
+        return self.platform == OWN_PLATFORM
+
+    @property
+    def services(self) -> list[str]:
+        """The first one gets the public URL."""
+        if self.party != "operator":
+            return ["web", "keeper", "admissions"] if self.party == "founder" else ["reporter"]
+        names = [*["gateway"] * bool(self.model_servers), "agent", "keeper", "web"]
+        return [*names, "reporter"] if self.is_own else names
 
 
 @dataclass(frozen=True)
 class _Chain:
+    """`cluster_id` is that of the cluster to operate, or else the next free one."""
+
     chain_id: int
-    next_cluster_id: int
+    cluster_id: int
     now: int
     wei_per_gas: int
+    is_test_money: bool
+    apply_url: str | None
 
 
 async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> None:
     """`path` is absolute. Raises ConfigurationError, InvalidInput, or Unavailable."""
-    is_own, folder = answers.platform == OWN_PLATFORM, path.parent
+    folder, services = path.parent, answers.services
     chain = await _ask_chain(answers, folder, say)
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
     servers = [discover(url, api_key) for url in answers.model_servers]
-    found = await _find_gpus(answers, say)
+    found = await _find_gpus(answers, chain, say) if "agent" in services else None
     own_account = answers.account and accounts.find_signer(answers.account).address
 
     keys = folder / "keys"
     if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
         raise ConfigurationError(f"{folder / _MANIFEST} is of another set-up: use another folder")
-    services = [
-        name
-        for name in SERVICES
-        if (name != "reporter" or is_own) and (name != "gateway" or servers)
-    ]
     owner = own_account or ensure_key(keys, "owner")
-    addresses = {name: ensure_key(keys, name) for name in services if name != "web"}
-    ensure_key(keys, "gas")
-    since = epoch_start(epoch_at(chain.now))
-    manifest = found.manifest(chain.next_cluster_id, addresses["agent"], since)
-    gpu_manifests.write(folder / _MANIFEST, manifest)
-    lines = _lines(answers, folder, chain.chain_id, found, servers, services)
+    addresses = {name: ensure_key(keys, name) for name in [*services, "gas"] if name != "web"}
+    written = path.name
+    if found is not None:
+        since = epoch_start(epoch_at(chain.now))
+        manifest = found.manifest(chain.cluster_id, addresses["agent"], since)
+        gpu_manifests.write(folder / _MANIFEST, manifest)
+        written += f", {_MANIFEST} ({counted(len(manifest), 'GPU')})"
     cap_wei = -(-gas.weekly_cap_gas(services) * chain.wei_per_gas // 10**15) * 10**15
-    lines += ["", "[gas]", line("weeklyCap", coins(cap_wei), "coins that `serve` refills at most")]
+    lines = [
+        *_top_lines(answers, folder, chain.chain_id),
+        *(_cluster_lines(answers, found) if found else _role_lines(answers)),
+        *_sale_lines(answers, folder, servers),
+        *_service_lines(answers, found),
+        "[gas]",
+        line("weeklyCap", coins(cap_wei), "coins that `serve` refills at most"),
+    ]
     write_private(path, "\n".join(lines) + "\n")
-    profile = add_profile(config.read(path))
+    profile = add_profile(config.read(path), apply_url=chain.apply_url)
 
-    listed = counted(len(manifest), "GPU")
-    say(f"Wrote {path.name}, {_MANIFEST} ({listed}) and keys/.")
+    say(f"Wrote {written} and keys/.")
     for server in servers:
         say(f"{server.software} serves {', '.join(model.name for model in server.models)}.")
     say(f"Other commands now use this chain and account: the profile {profile}.")
-    by_purpose = gas.needed_gas(services, deploys=is_own).items()
+    registers = found is not None and answers.cluster_id is None
+    by_purpose = gas.needed_gas(services, deploys=answers.is_own, registers=registers).items()
     needs = {name: amount * chain.wei_per_gas for name, amount in by_purpose} | {"refills": cap_wei}
     total = sum(needs.values())
     say(f"\nSend {coins(total * 5 // 4)} coins (ETH) on chain {chain.chain_id} to {owner}.")
     say("It passes the services their part. At today's gas price:")
     for purpose, wei in needs.items():
-        say(f"  {purpose:18}{coins(wei)}")
-    say(f"\nReplace the rough figures in {path.name} with your own. Then: rackstream apply")
+        say(f"  {purpose:19}{coins(wei)}")
+    if registers:
+        say(f"\nReplace the rough figures in {path.name} with your own. Then: rackstream apply")
+    elif answers.stablecoin and not answers.safe:
+        say(f"\nName the holders of the roles in {path.name}. Then: rackstream apply")
+    else:
+        say("\nThen: rackstream apply")
 
 
 async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None]) -> _Chain:
-    is_own, urls = answers.platform == OWN_PLATFORM, node_urls(answers.rpc_url)
+    urls = node_urls(answers.rpc_url)
     chain_id = await chain_id_of(urls)
-    if is_own:
+    if answers.is_own and answers.stablecoin is None:
         require_test_network(chain_id)
-    record = str(folder / "deployments") if is_own else answers.platform
-    connection = Connection(urls, chain_id, record)
-    platform = await open_platform(connection, "none" if is_own else "sources", say)
+    if answers.url is not None:
+        parse_public_url(answers.url, chain_id)
+    record = str(folder / "deployments") if answers.is_own else answers.platform
+    connection, apply_url = Connection(urls, chain_id, record), None
+    if is_joining := not (answers.is_own or answers.reporters):
+        apply_url = await join(connection, say, asks=not answers.yes)
+    platform = await open_platform(
+        connection, "none" if answers.is_own or is_joining else "sources", say
+    )
     try:
-        has_registry = platform.deployment.find("ClusterRegistry") is not None
-        count = await platform.registry.cluster_count() if has_registry else 0
-        return _Chain(
-            chain_id, count + 1, await platform.now(), await gas.wei_per_gas(platform.client)
-        )
+        if cluster_id := answers.cluster_id:
+            await platform.cluster(cluster_id)
+        elif platform.deployment.find("ClusterRegistry") is not None:
+            cluster_id = await platform.registry.cluster_count() + 1
+        now, wei_per_gas = await platform.now(), await gas.wei_per_gas(platform.client)
+        is_test_money = platform.deployment.is_test_money
+        return _Chain(chain_id, cluster_id or 1, now, wei_per_gas, is_test_money, apply_url)
     finally:
         await platform.client.close()
 
 
-async def _find_gpus(answers: Answers, say: Callable[[str], None]) -> Hardware:
+async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]) -> Hardware:
     try:
         found = await hardware.find(answers.dcgm_url, answers.amd_url)
     except (SourceUnavailable, ConfigurationError) as error:
         if answers.dcgm_url or answers.amd_url:
             raise
-        if answers.platform != OWN_PLATFORM:
+        if not (answers.is_own or (answers.cluster_id and chain.is_test_money)):
             raise ConfigurationError(
                 f"no NVIDIA GPU was found ({error.message}). Run this on the GPU machine, or name"
                 " an exporter with --dcgm-url or --amd-url"
             ) from error
         say("No NVIDIA GPU was found, so the cluster gets synthetic ones.")
         return hardware.synthetic()
-    if find_gpu_model(answers.gpu or found.model or "") is None:
+    if answers.cluster_id is None and find_gpu_model(answers.gpu or found.model or "") is None:
         say("The GPU model is not known (--gpu names it), so its figures are guesses.")
     return found
 
 
-def _lines(
-    answers: Answers,
-    folder: Path,
-    chain_id: int,
-    found: Hardware,
-    servers: Sequence[ModelServer],
-    services: Sequence[str],
-) -> list[str]:
-    platform, key_file = answers.platform, answers.api_key_file
-    if platform != OWN_PLATFORM and "://" not in platform:
+def _top_lines(answers: Answers, folder: Path, chain_id: int) -> list[str]:
+    platform = answers.platform
+    if not answers.is_own and "://" not in platform:
         platform = os.path.relpath(Path(platform).expanduser(), folder)
-    model = gpu_model_or_guess(answers.gpu or found.model or "")
-    lines = [
+    reporters = line("reporters", list(answers.reporters), "URLs instead of the published ones")
+    return [
         "# `rackstream apply` brings the chain in line with this file. `rackstream serve` runs it.",
         line("rpcUrl", answers.rpc_url),
         line("chainId", chain_id),
         line("platform", platform, '"own", or the URL or folder of a platform\'s record'),
-        line("reporters", list(answers.reporters), "URLs of the platform's reporters"),
-        line("account", answers.account or _OWNER, "issuer and operator of the cluster"),
+        *[reporters] * (answers.party == "operator"),
+        line("account", answers.account or _OWNER, "the account that `apply` signs with"),
+        *([line("stablecoin", answers.stablecoin)] if answers.stablecoin else []),
         "",
-        *cluster_lines(
-            model, len(found.uuids), name=answers.name, manifest=_MANIFEST, section="cluster"
-        ),
     ]
+
+
+def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
+    if answers.cluster_id:
+        return ["[cluster]", line("id", answers.cluster_id), line("gpuManifest", _MANIFEST), ""]
+    model, count = gpu_model_or_guess(answers.gpu or found.model or ""), len(found.uuids)
+    return [
+        *cluster_lines(model, count, name=answers.name, manifest=_MANIFEST, section="cluster"),
+        "",
+    ]
+
+
+def _role_lines(answers: Answers) -> list[str]:
+    """Without a Safe, they are comments for the founder to fill in."""
+    if answers.party != "founder":
+        return []
+    start = "" if answers.safe else "# "
+    roles = [start + line(to_camel(role), answers.safe or "0x…") for role in ROLES]
+    return [
+        "[roles]  # With test dollars, your account gets the roles that are left out.",
+        *roles,
+        "",
+    ]
+
+
+def _sale_lines(answers: Answers, folder: Path, servers: Sequence[ModelServer]) -> Iterator[str]:
     for server in servers:
-        lines += [
-            "",
-            "[[sell]]",
-            line("url", server.url, server.software),
-            *([line("apiKeyFile", os.path.relpath(key_file, folder))] if key_file else []),
-            f"models = {json.dumps([model.name for model in server.models], ensure_ascii=False)}",
-            line("input", price(answers.input_price), "for a million tokens"),
-            line("output", price(answers.output_price)),
-        ]
-    lines += [
-        "",
-        "# A section for each service to run, with its settings: `logLevel` for LOG_LEVEL.",
-    ]
+        yield "[[sell]]"
+        yield line("url", server.url, server.software)
+        if answers.api_key_file:
+            yield line("apiKeyFile", os.path.relpath(answers.api_key_file, folder))
+        yield line("models", [model.name for model in server.models])
+        yield line("input", price(answers.input_price), "for a million tokens")
+        yield line("output", price(answers.output_price))
+        yield ""
+
+
+def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
+    yield "# A section for each service to run, with its settings: `logLevel` for LOG_LEVEL."
     taken: list[int] = []
-    for name in services:
-        lines.append(f"[{name}]")
-        if name == "agent":
-            lines += [line(key, value) for key, value in found.agent.items()]
+    for name in [name for name in SERVICES if name in answers.services]:
+        yield f"[{name}]"
+        if name == "agent" and found:
+            yield from (line(key, value) for key, value in found.agent.items())
+        if name == "admissions" and answers.stablecoin is None:
+            yield line("admitAll", True, "test dollars only: every applicant is admitted")
+            yield line("faucetDayUsd", 1_000_000)
+        if name == answers.services[0] and answers.url:
+            yield line("publicUrl", answers.url)
         first = SERVICES[name].settings.model_fields["port"].default or _AGENT_PORT
         taken.append(_free_port(first, taken))
-        lines += [line("port", taken[-1]), ""]
-    return lines[:-1]
+        yield line("port", taken[-1])
+        yield ""
 
 
 def _free_port(first: int, taken: Sequence[int]) -> int:
@@ -199,14 +263,16 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
     )
 
 
-def add_profile(written: config.Config, earlier: config.Config | None = None) -> str:
+def add_profile(
+    written: config.Config, earlier: config.Config | None = None, apply_url: str | None = None
+) -> str:
     """The name of the profile. It replaces that of the `earlier` file, but no other set-up's."""
     known, profile = profiles.load().by_name, _profile_of(written)
     own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"
     names = (f"{stem}-{number}" if number > 1 else stem for number in range(1, len(known) + 2))
-    name = next(name for name in names if known.get(name, profile) in own)
-    profiles.add(name, profile)
+    name = next(name for name in names if replace(known.get(name, profile), apply_url=None) in own)
+    profiles.add(name, replace(profile, apply_url=apply_url or known.get(name, profile).apply_url))
     return name
 
 

@@ -22,11 +22,12 @@ from typing import Final
 import httpx
 
 from rackstream.chain import deployments
+from rackstream.chain.platform import Platform
 from rackstream.concurrency import cancel
 from rackstream.errors import ConfigurationError, InvalidInput, PeerUnavailable, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.payments.model_servers import Kind
-from rackstream.hosting import environment, gas, keystores, programs, status, successors
+from rackstream.hosting import environment, gas, keystores, parties, programs, status, successors
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.keystores import API_KEY_FILE, keystore_of
 from rackstream.kit.cli.accounts import address_in
@@ -164,7 +165,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
         ]
     )
     for name in config.services:
-        say(f"{name:10}{urls.get(name, 'is measuring')}")
+        say(f"{name:11}{urls.get(name, 'is measuring')}")
     say(f"Logs are in {config.data / 'logs'}. Ctrl-C stops all services.")
 
 
@@ -172,6 +173,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
     """Run until the services must stop. Returns the names of the keys whose successors are due."""
     platform, has_changed = status.platform_of(config), asyncio.Event()
     remedies: dict[str, set[str]] = {}
+    submitted: set[bytes] = set()
 
     def tell(findings: list[Finding]) -> None:
         """Print the findings of each subject whose problems have changed."""
@@ -201,9 +203,15 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
             with suppress(RackstreamError, OSError):
                 if due := await successors.find_due(config, platform):
                     return due
+            if config.own_cluster is None and config.listed is not None:
+                with suppress(RackstreamError, OSError):
+                    await _hand_out(config, platform, submitted, say)
             tell([*await status.of_chain(config, platform), refill])
             has_changed.clear()
-            is_waiting = refill.remedy or any(config.keys.glob(f"*{keystores.NEXT}.json"))
+            has_successor = any(config.keys.glob(f"*{keystores.NEXT}.json"))
+            is_waiting = has_successor or any(
+                map(remedies.get, ("refill", "reporters", "reporter"))
+            )
             with suppress(TimeoutError):
                 await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
 
@@ -215,6 +223,15 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
     finally:
         await cancel(*tasks)
         await platform.client.close()
+
+
+async def _hand_out(config: Config, platform: Platform, submitted: set[bytes], say: Say) -> None:
+    """Give the reporters the list of GPUs, once another party has registered it."""
+    urls = config.gpus.root not in submitted and await parties.reporter_urls(platform, config)
+    if urls and await parties.has_gpus(platform, config):
+        await asyncio.to_thread(gpu_manifests.submit_to_any, urls, config.gpus)
+        submitted.add(config.gpus.root)
+        say("The reporters have the list of GPUs.")
 
 
 def _rotate_logs(config: Config) -> None:
@@ -231,6 +248,7 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
     """Return when a command asks for a pause. Reporter and gateway see a new cluster only once its
     blocks are confirmed."""
     urls = programs.urls_of(config)
+    measures = "reporter" in urls and config.listed is not None
     submitted, is_starting, refusal = None, "gateway" in urls, ""
     while True:
         for supervisor in supervisors:
@@ -241,7 +259,7 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
         except ConfigurationError:
             say("All services but the agent stop until another command has finished.")
             return
-        if "reporter" in urls and submitted != (version := config.manifest.stat().st_mtime_ns):
+        if measures and submitted != (version := config.manifest.stat().st_mtime_ns):
             try:
                 gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)
                 await asyncio.to_thread(gpu_manifests.submit, urls["reporter"], gpus, 0)

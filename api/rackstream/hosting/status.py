@@ -21,6 +21,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.income_check import Result
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
+from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import RackstreamError
 from rackstream.features.income.check import describe_check
 from rackstream.features.income.reader import newest_block
@@ -29,6 +30,7 @@ from rackstream.formatting import SECONDS_A_DAY, coins, percent, price, utc
 from rackstream.hosting import gas, programs
 from rackstream.hosting.config import SERVICES, Config
 from rackstream.hosting.keystores import keystore_of
+from rackstream.hosting.parties import reporter_set_steps
 from rackstream.kit.cli.accounts import address_in
 from rackstream.service.health import disk_failure
 from rackstream.service.preflight.findings import Finding, bad, good, noted
@@ -49,6 +51,8 @@ _REMEDIES: Final = {
     "servers": "start the model server, then `rackstream gateway check`",
     "fleet": "`rackstream apply`",
     "registered": "`rackstream apply`",
+    "role": "`rackstream apply`",
+    "faucet": "`rackstream apply`",
 }
 """By check. For the others, the service's own `check` finds the cause."""
 
@@ -67,7 +71,7 @@ async def examine(config: Config) -> list[Finding]:
         machine, chain, income = await asyncio.gather(
             of_machine(config), of_chain(config, platform), _income(config, platform)
         )
-        return [*machine, *chain, income]
+        return [*machine, *chain, *income]
     finally:
         await platform.client.close()
 
@@ -140,38 +144,60 @@ def _backup(config: Config) -> Finding:
 
 
 async def of_chain(config: Config, platform: Platform) -> list[Finding]:
-    """The node, the last report and the gas account."""
+    """The node, the reporters' URLs, the last report and the gas account."""
     client = platform.client
     try:
         head = await client.block()
         age = f"block {head.number} of {client.node.host} is {client.head_age_seconds:.0f} s old"
-        epoch = Epoch(await platform.oracle.next_epoch(config.gpus.cluster_id))
-        text = f"the hours before {utc(epoch_start(epoch))} are reported"
-        report = good("report", text) if epoch else noted("report", "the cluster is not measured")
-        if epoch and head.time > epoch_end(epoch) + _REPORT_SECONDS:
-            module = "oracle" if "reporter" in config.services else "agent"
-            report = bad("report", f"is late: only {text}", f"`rackstream {module} check`")
-        meters = await platform.oracle.reading(config.gpus.cluster_id)
-        available = percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds)
-        uptime = good("uptime", f"{available} of the GPU time was available since going live")
-        measured = [uptime] if meters.contracted_gpu_seconds else []
-        return [good("node", age), report, *measured, await _gas_account(config, client)]
+        findings = [good("node", age)]
+        if config.platform_file or config.listed is None:
+            findings += await _reporters(config, platform)
+        if config.listed is not None:
+            findings += await _reports(config, platform, head.time)
+        return [*findings, await _gas_account(config, client)]
     except (RackstreamError, OSError) as error:
         return [bad("node", str(error), _REMEDIES["chain"])]
 
 
-async def _income(config: Config, platform: Platform) -> Finding:
+async def _reporters(config: Config, platform: Platform) -> list[Finding]:
+    directory = config.directory(platform)
+    await directory.refresh()
+    known, count = len(directory.reporters), len(directory.members)
+    text = f"{known} of the {count} in the set have published a URL"
+    remedy = "each reporter needs a publicUrl" if count else "the founder schedules a set"
+    is_enough = config.reporters or (count and known >= quorum(count))
+    found = [good("reporters", text) if is_enough else bad("reporters", text, remedy)]
+    steps = await reporter_set_steps(platform) if config.listed is None else []
+    return [*found, *(noted("reporters", step) for step in steps)]
+
+
+async def _reports(config: Config, platform: Platform, now: int) -> list[Finding]:
+    epoch = Epoch(await platform.oracle.next_epoch(config.gpus.cluster_id))
+    text = f"the hours before {utc(epoch_start(epoch))} are reported"
+    report = good("report", text) if epoch else noted("report", "the cluster is not measured")
+    if epoch and now > epoch_end(epoch) + _REPORT_SECONDS:
+        module = "oracle" if "reporter" in config.services else "agent"
+        report = bad("report", f"is late: only {text}", f"`rackstream {module} check`")
+    meters = await platform.oracle.reading(config.gpus.cluster_id)
+    available = percent(meters.available_gpu_seconds, meters.contracted_gpu_seconds)
+    uptime = good("uptime", f"{available} of the GPU time was available since going live")
+    return [report, uptime] if meters.contracted_gpu_seconds else [report]
+
+
+async def _income(config: Config, platform: Platform) -> list[Finding]:
     """The check that holders see. The machine works whatever its result, so it is no problem."""
+    if config.listed is None:
+        return []
     try:
         notices, cluster_id = NoticeReader(platform), config.gpus.cluster_id
         payers = await notices.payers.read(await newest_block(platform), cluster_id)
         check = await notices.income.check(payers, cluster_id)
     except (RackstreamError, OSError) as error:
-        return noted("income", f"is not checked: {error}")
+        return [noted("income", f"is not checked: {error}")]
     text = describe_check(check)
     if check.is_warning:
         text += " Holders see this as a warning. `rackstream income import` passes income on."
-    return (good if check.result is Result.MATCHES else noted)("income", text)
+    return [(good if check.result is Result.MATCHES else noted)("income", text)]
 
 
 async def _gas_account(config: Config, client: ChainClient) -> Finding:

@@ -23,6 +23,7 @@ from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import NEXT, ensure_key, keystore_of, newest_of
 from rackstream.hosting.own_platform import have_dollars
+from rackstream.hosting.parties import have_bond, reporter_set_steps
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
 
@@ -59,8 +60,9 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     proof = signer.sign(possession_message(domain, owner, key).typed_data())
     if (await read_operator(platform, owner)).key is not None:
         await run.send(replace(await reporters.change_key(platform, owner, key, proof), note=None))
-    elif is_own:
-        await have_dollars(run, await registry.read("MINIMUM_BOND_USD6"))
+    elif is_own or config.listed is None:
+        bond_usd6 = await registry.read("MINIMUM_BOND_USD6")
+        await (have_dollars(run, bond_usd6) if is_own else have_bond(run, config, bond_usd6))
         await run.send(await reporters.register(platform, owner, key, proof))
     known = await read_set(platform)
     members = [member.address for member in known.members]
@@ -75,6 +77,8 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     at = (await read_operator(platform, owner)).next_key_at or (
         await read_set(platform)
     ).scheduled_at
+    if at is None and config.listed is None:
+        return [f"Send the founder your address, {owner}.", *await reporter_set_steps(platform)]
     if at is None:
         return [f"The reporter's key {key} is in no set: `rackstream reporter set schedule`"]
     return [f"The reporter's key {key} counts from {utc(at)} on. `serve` then switches to it."]
@@ -102,14 +106,16 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
 
 
 async def find_due(config: Config, platform: Platform) -> list[str]:
-    """The services whose new key the chain expects now. Activates a reporter's key that is due."""
+    """The services whose new key the chain expects now. Activates a set of reporters that is due,
+    if the machine's reporter waits for it."""
     due, client = [], platform.client
-    if (keystore := keystore_of(config.keys, f"reporter{NEXT}")).exists():
-        signer = find_signer(str(keystore))
-        with suppress(ContractReverted):
-            (step,) = (await reporters.activate_set(platform, signer.address)).steps
-            await signer.send(client, step)
-        if signer.address in await platform.oracle.read("reporters"):
+    if "reporter" in config.services:
+        signer = find_signer(str(keystore := newest_of(config.keys, "reporter")))
+        if signer.address not in await platform.oracle.reporters():
+            with suppress(ContractReverted):
+                (step,) = (await reporters.activate_set(platform, signer.address)).steps
+                await signer.send(client, step)
+        if keystore.stem.endswith(NEXT) and signer.address in await platform.oracle.reporters():
             due.append("reporter")
     if (keystore := keystore_of(config.keys, f"agent{NEXT}")).exists():
         gpus = gpu_manifests.read(config.manifest, config.gpus.cluster_id)

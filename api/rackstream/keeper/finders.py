@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import httpx
 
 from rackstream.features.auctions.tasks import AuctionTasks
@@ -20,7 +22,10 @@ from rackstream.settings import KeeperSettings
 
 
 def task_finders(
-    settings: KeeperSettings, context: TaskContext, http: httpx.AsyncClient
+    settings: KeeperSettings,
+    context: TaskContext,
+    http: httpx.AsyncClient,
+    reporter_urls: Sequence[str],
 ) -> list[TaskFinder]:
     """The tasks of earlier finders are sent first."""
     return [
@@ -36,6 +41,6 @@ def task_finders(
         LoanWatch(context, settings.least_coverage_bps),
         StuckPaymentTasks(context),
         ExpiredPledgeTasks(context),
-        LeaseTasks(context, http, settings.reporters, settings.lease_hours),
+        LeaseTasks(context, http, reporter_urls, settings.lease_hours),
         ShareLoanTasks(context, settings.share_loan_hours),
     ]

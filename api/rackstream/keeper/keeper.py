@@ -23,6 +23,7 @@ import structlog
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import Directory
 from rackstream.clock import Clock
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
@@ -90,7 +91,10 @@ class Keeper:
             verify=tls_context(), limits=httpx.Limits(max_connections=None)
         )
         context = TaskContext(platform, self.address, settings.least_usd6, self.metrics.registry)
-        self._finders = task_finders(settings, context, self._http)
+        self._directory = Directory(client, platform.oracle.address, settings.platform_url)
+        self._follows = bool(settings.platform_url and not settings.reporters)
+        reporters = self._directory.reporter_urls if self._follows else settings.reporters
+        self._finders = task_finders(settings, context, self._http, reporters)
         self._sender = Sender(
             account=LocalSigner(signer),
             client=client,
@@ -125,6 +129,7 @@ class Keeper:
                     "tasks": self._run,
                     # Apart from the tasks: income is distributed even if these are delayed.
                     **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
+                    **({"directory": self._directory.follow} if self._follows else {}),
                     "health": lambda: watch_health(self.failures, self.metrics),
                     "nodes": lambda: watch_nodes(self._client),
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final
@@ -18,6 +19,7 @@ import httpx
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
+from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_start
@@ -87,6 +89,8 @@ async def examine(plan: Plan) -> AsyncIterator[Finding]:
                 async for finding in _on_chain(plan, client):
                     yield finding
             reporters = await _reporters(plan, client) if is_chain_there else ()
+            if reporters and plan.settings.platform_url:
+                plan = await _with_published_peers(plan, client)
             async for finding in _keys(plan, reporters):
                 yield finding
             is_running, finding = await host_checks.port(
@@ -261,6 +265,15 @@ def _sending(
         f" {SILENT_AFTER_SECONDS} s, so their GPUs count as down: {named}. Start them; on their"
         " nodes, `rackstream agent check` finds the cause",
     )
+
+
+async def _with_published_peers(plan: Plan, client: ChainClient) -> Plan:
+    settings, oracle = plan.settings, plan.deployment.address_of("MetricsOracle")
+    directory = Directory(client, oracle, settings.platform_url)
+    with suppress(RackstreamError):
+        await directory.refresh()
+    peers = directory.reporters | settings.peers
+    return replace(plan, settings=settings.model_copy(update={"peers": peers}))
 
 
 async def _peers(

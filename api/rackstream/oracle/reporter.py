@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import structlog
@@ -16,7 +17,9 @@ from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.node import Node
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import Directory
 from rackstream.clock import Clock, SystemClock
+from rackstream.domain.signing.announcements import Announcement
 from rackstream.domain.signing.eip712 import agent_domain, oracle_domain
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at
 from rackstream.domain.telemetry.rules import RuleSchedule
@@ -126,6 +129,7 @@ class Reporter:
         clock = self._clock
         self._database = database = Database(database_url)
         self._http, self._peers = connect(settings.peers, signer.address, settings.peer_timeout_s)
+        self._directory = Directory(self._client, oracle_at, settings.platform_url)
         first_sharded = schedule.first_sharded_epoch() or UINT32_MAX
         removals = HistoryStore(database, first_sharded * EPOCH_MS)
         batches = ArchivedBatches(database, removals, archive, self.metrics.archive_failed)
@@ -370,6 +374,7 @@ class Reporter:
     async def run(self) -> None:
         """Run until cancelled. Raises as `run_service`."""
         poll = self._settings.poll_ms / 1_000
+        follow = {"directory": lambda: self._directory.follow(self._exchange_urls)}
         try:
             await run_service(
                 start=self._start,
@@ -392,6 +397,7 @@ class Reporter:
                     "health": lambda: watch_health(self._failures, self.metrics),
                     "gauges": self._gauges.run,
                     "balance": lambda: watch_balance(self._balance, self._clock, self.metrics),
+                    **(follow if self._settings.platform_url else {}),
                 },
                 metrics=self.metrics,
                 lock=self._database.lock,
@@ -436,6 +442,18 @@ class Reporter:
 
     async def _failures(self) -> Mapping[str, str]:
         return (await self.health()).failures
+
+    async def _exchange_urls(self) -> None:
+        """Adopt the peers' published URLs, and publish this reporter's own."""
+        directory, settings = self._directory, self._settings
+        for address, url in (directory.reporters | settings.peers).items():
+            if address != self.address:
+                self._peers[address] = Peer(address, url, self._http)
+        if settings.public_url and self.address in directory.members:
+            now = self._watch.snapshot.block.time
+            wanted = Announcement("reporter", self.address, 0, settings.public_url, now)
+            sign = partial(self._accounts["reports"].sign, affects_health=False)
+            await directory.publish(await directory.announce(wanted, sign))
 
     def _current_peers(self) -> Sequence[Peer]:
         """The peers that are in the set of reporters now."""

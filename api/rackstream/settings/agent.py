@@ -8,13 +8,14 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from pydantic import Field, field_validator, model_validator
+from pydantic import Field, ValidationInfo, field_validator, model_validator
+from pydantic_core import PydanticKnownError
 from pydantic_settings import NoDecode
 
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Malformed
-from rackstream.settings.common import ClockKind, KeySettings, variables
+from rackstream.settings.common import ClockKind, DirectorySettings, KeySettings, variables
 from rackstream.types import (
     LOCAL_CHAIN_ID,
     MAX_BATCH_SAMPLES,
@@ -39,7 +40,7 @@ class SourceKind(StrEnum):
     SELF_MADE = "self-made"
 
 
-class AgentSettings(KeySettings):
+class AgentSettings(DirectorySettings, KeySettings):
     """Samples the GPUs of one node or rack and sends signed measurements to every reporter.
 
     One process runs per node or rack. Its key is that of the account registered for these GPUs.
@@ -47,8 +48,8 @@ class AgentSettings(KeySettings):
 
     model_config = variables("RACKSTREAM_AGENT_")
 
-    reporters: Annotated[tuple[str, ...], NoDecode] = Field(min_length=1, max_length=31)
-    """URLs of all reporters, separated by commas."""
+    reporters: Annotated[tuple[str, ...], NoDecode] = Field((), max_length=31)
+    """URLs of all reporters, separated by commas. Required without PLATFORM_URL."""
 
     chain_id: int = Field(ge=1, le=UINT64_MAX)
     """The chain's id."""
@@ -71,7 +72,7 @@ class AgentSettings(KeySettings):
     """system, or chain for the time of the newest block."""
 
     rpc_url: str | None = None
-    """URL of the chain's node, for the chain's clock."""
+    """URL of the chain's node, for PLATFORM_URL and for the chain's clock."""
 
     sample_interval_ms: int = Field(60_000, ge=MIN_SAMPLE_INTERVAL_MS, le=MAX_SAMPLE_INTERVAL_MS)
     """Milliseconds between samples of a live source, as in the GPU set."""
@@ -185,7 +186,9 @@ class AgentSettings(KeySettings):
 
     @field_validator("reporters")
     @classmethod
-    def _urls(cls, value: tuple[str, ...]) -> tuple[str, ...]:
+    def _urls(cls, value: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+        if not value and not info.data.get("platform_url"):
+            raise PydanticKnownError("missing")
         for number, url in enumerate(value, start=1):
             # The error does not contain the URL, because it can have a key.
             if not url.startswith(("http://", "https://")):
@@ -206,6 +209,8 @@ class AgentSettings(KeySettings):
     def _fitting(self) -> Self:
         if self.clock is ClockKind.CHAIN and not self.rpc_url:
             raise ValueError("the chain's clock requires an RPC URL")
+        if not self.reporters and not self.rpc_url:
+            raise ValueError("PLATFORM_URL requires an RPC URL, to check who the reporters are")
         if self.clock is ClockKind.CHAIN and "," in (self.rpc_url or ""):
             raise ValueError(
                 "the chain's clock needs a single RPC URL: set RACKSTREAM_AGENT_RPC_URL"

@@ -16,8 +16,8 @@ from rackstream.types import UINT64_MAX, Address
 class ClientSettings(KeySettings):
     """Pays a gateway for inference from a balance on chain.
 
-    Commands with `--gateway` need only an API key. The others need the chain, the gateway's
-    account, and the payer's key.
+    `deposit` and `session` need the chain and the payer's key, or a profile. With `--gateway`, the
+    other commands need only an API key.
     """
 
     model_config = variables("RACKSTREAM_CLIENT_")

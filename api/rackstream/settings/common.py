@@ -32,6 +32,7 @@ _SHARED: Final = {
     "clock": "CLOCK",
     "deployments_dir": "DEPLOYMENTS_DIR",
     "oracle": "ORACLE",
+    "platform_url": "PLATFORM_URL",
     "rpc_url": "RPC_URL",
     "rpc_urls": "RPC_URL",
 }
@@ -172,6 +173,15 @@ class FollowerSettings(ChainSettings):
         return self.clock is ClockKind.CHAIN
 
 
+class DirectorySettings(ServiceEnvironment):
+    """Settings of a service that needs the reporters' URLs."""
+
+    platform_url: str | None = Field(None, pattern=r"^https?://\S+$")
+    """The platform's address, such as https://invest.example. The service then follows the URLs
+    that the reporters publish there. URLs in its own settings take precedence.
+    """
+
+
 class KeySettings(ServiceEnvironment):
     """The source of a service's private key."""
 
@@ -255,14 +265,14 @@ class BookkeepingSettings(ServiceSettings, FinalitySettings):
 _Settings = TypeVar("_Settings", bound=BaseSettings)
 
 
-def load(settings: type[_Settings]) -> _Settings:
-    """Load a service's settings from the environment.
+def load(settings: type[_Settings], **given: Any) -> _Settings:
+    """Load a service's settings from the environment, except those that are `given`.
 
     Raises: ConfigurationError: With every missing or invalid variable. It does not contain their
         values, because some are secret.
     """
     try:
-        return settings()
+        return settings(**given)
     except ValidationError as error:
         prefix = str(settings.model_config.get("env_prefix", ""))
         problems = []

@@ -6,11 +6,11 @@ from pathlib import Path
 
 from pydantic import Field
 
-from rackstream.settings.common import NodeUrls, ServiceSettings, variables
+from rackstream.settings.common import DirectorySettings, NodeUrls, ServiceSettings, variables
 from rackstream.types import MAX_REPORTERS
 
 
-class KeeperSettings(ServiceSettings):
+class KeeperSettings(DirectorySettings, ServiceSettings):
     """Distributes income, settles leases, and does what else is due on chain.
 
     Anybody can run a keeper; several share the work. It needs the key of an account that pays for

@@ -7,20 +7,27 @@ from pathlib import Path
 from typing import Annotated, Any
 from urllib.parse import urlsplit
 
-from pydantic import Field, SecretStr, field_validator
+from pydantic import Field, SecretStr, ValidationInfo, field_validator
 from pydantic_settings import NoDecode
 
+from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.rules import RuleSchedule, schedule_of
 from rackstream.errors import ConfigurationError, InvalidInput, KeyRefused, Malformed
 from rackstream.keys import RemoteKey, open_key, remote_key
 from rackstream.settings.archive import ArchiveSettings
-from rackstream.settings.common import Account, BookkeepingSettings, SwitchOvers, variables
+from rackstream.settings.common import (
+    Account,
+    BookkeepingSettings,
+    DirectorySettings,
+    SwitchOvers,
+    variables,
+)
 from rackstream.types import Address, Epoch
 
 
-class OracleSettings(ArchiveSettings, BookkeepingSettings):
+class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     """Runs one reporter: collects GPU samples, agrees on figures with peers, posts them on chain.
 
     It needs the key of an account that is registered as reporter, or a remote signer with this key.
@@ -73,6 +80,11 @@ class OracleSettings(ArchiveSettings, BookkeepingSettings):
 
     peers: Annotated[dict[Address, str], NoDecode] = Field(default_factory=dict, max_length=31)
     """The other reporters, `0xAddress=http://host:port` separated by commas."""
+
+    public_url: str | None = None
+    """The https URL at which others reach this reporter. It signs and publishes it at PLATFORM_URL
+    once it is in the set.
+    """
 
     peer_timeout_s: float = Field(10.0, gt=0, le=300)
     """Timeout for requests to a peer, in seconds."""
@@ -164,6 +176,14 @@ class OracleSettings(ArchiveSettings, BookkeepingSettings):
             # The error does not contain the URL, because it can have a password.
             raise ValueError("not an http or https URL")
         return value
+
+    @field_validator("public_url")
+    @classmethod
+    def _public_url(cls, value: str | None, info: ValidationInfo) -> str | None:
+        try:
+            return value and parse_public_url(value, info.data.get("chain_id", 0))
+        except Malformed as error:
+            raise ValueError(error.message) from None
 
     @field_validator("peers", mode="before")
     @classmethod

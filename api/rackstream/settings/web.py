@@ -7,7 +7,14 @@ from typing import Annotated, Any, Self
 from pydantic import BeforeValidator, DirectoryPath, Field, FilePath, model_validator
 from pydantic_settings import NoDecode
 
-from rackstream.settings.common import DatabaseUrl, FinalitySettings, NodeUrls, Origins, variables
+from rackstream.settings.common import (
+    DatabaseUrl,
+    DirectorySettings,
+    FinalitySettings,
+    NodeUrls,
+    Origins,
+    variables,
+)
 
 _PublicUrl = Annotated[str, Field(pattern=r"^https?://[\w.:\[\]-]+([/?#]\S*)?$")]
 """Pages show it, so it cannot contain a password."""
@@ -17,7 +24,7 @@ def _split(value: object) -> object:
     return [part.strip() for part in value.split(",") if part] if isinstance(value, str) else value
 
 
-class WebSettings(FinalitySettings):
+class WebSettings(DirectorySettings, FinalitySettings):
     """Serves web pages that show clusters and portfolios as the chain has them.
 
     It only reads and needs no key. With a database it also shows what happened before.

@@ -54,6 +54,8 @@ def _serve(settings: WebSettings) -> int:
             wallet_rpc_url=settings.wallet_rpc_url or _local_node(settings),
             admissions_url=settings.admissions_url,
             paymaster=_paymaster(settings, Platform(client, deployment)),
+            platform_url=settings.platform_url,
+            record=lambda: deployments.load(settings.deployments_dir, settings.chain_id),
             index=_index(settings, client, on_failure),
         )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from hashlib import sha256
 from http import HTTPStatus
@@ -23,8 +23,10 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.networks import network_name, wallet_parameters
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import Directory
 from rackstream.chain.views import ClusterStatus
 from rackstream.clock import Clock
+from rackstream.concurrency import cancel
 from rackstream.errors import RackstreamError
 from rackstream.features.auctions.routes import routes as auctions_routes
 from rackstream.features.clusters.documents import DocumentFolder
@@ -65,6 +67,7 @@ from rackstream.web import (
     outcomes,
     own_figures,
     pages,
+    platform_file,
     ready,
     trial_account,
 )
@@ -131,18 +134,23 @@ def create_app(
     wallet_rpc_url: str | None = None,
     admissions_url: str | None = None,
     paymaster: Paymaster | None = None,
+    platform_url: str | None = None,
+    record: Callable[[], Deployment] | None = None,
 ) -> FastAPI:
     """The application; it closes `client` when it ends, and keeps `index` up to date until then.
 
     For `depth` and `cache_seconds` see `ChainReader`. At most `max_streams` event streams are open;
     they end when `stopping` is set. Web pages of `cors_origins` can use the API. Operators
-    see the state of their nodes if there are `reporter_urls`. `WebSettings` has the other URLs.
+    see the state of their nodes if there are reporters. `WebSettings` has the other URLs. `record`
+    reads the deployment record again, for the platform file.
     """
 
     @asynccontextmanager
     async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+        following = [asyncio.create_task(directory.follow())] if follows else []
         async with nullcontext() if index is None else index.running():
             yield
+        await cancel(*following)
         await client.close()
         if gateway is not None:
             await gateway.close()
@@ -152,6 +160,9 @@ def create_app(
             await paymaster.close()
 
     platform = Platform(client, deployment)
+    directory = Directory(client, platform.oracle.address, platform_url)
+    if follows := bool(platform_url and not reporter_urls):
+        reporter_urls = directory.reporter_urls
     held = None if index is None else index.held_clusters
     reader = ChainReader(platform, depth=depth, cache_seconds=cache_seconds, held=held)
     stopping = stopping or asyncio.Event()
@@ -171,6 +182,7 @@ def create_app(
             BalanceTurns(),
             trial_account.TrialAccount(),
             *(part for part in (gateway, admissions, paymaster) if part is not None),
+            platform_file.PlatformFile(record or (lambda: deployment), directory),
             DocumentFolder(documents_dir),
             Overviews(cache_seconds),
             *(notices, notices.offerings, notices.loans, notices.votes, notices.auctions),
@@ -181,7 +193,7 @@ def create_app(
             *(() if index is None else (index, index.queries)),
             *(
                 [NodeStateReader(reporter_urls), GpuMapReader(reporter_urls)]
-                if reporter_urls
+                if reporter_urls or follows
                 else ()
             ),
         ],
@@ -206,6 +218,7 @@ def create_app(
     for routes in ROUTES:
         add_routes(app, routes.wallets)
     add_routes(app, ready.relays)
+    add_routes(app, platform_file.router)
     if trial_account.has_trial_account(deployment):
         add_routes(app, trial_account.router)
     app.mount("/static", StaticFiles(directory=_STATIC))

@@ -258,3 +258,20 @@ async def test_wait_seconds__more_tries__grow_to_the_longest(outbox, monkeypatch
 )
 def test_read_answer__receipt__spreads_requests_within_the_limit(body, spread_ms):
     assert read_answer(200, body).spread_ms == spread_ms
+
+
+async def test_update__first_reporter_known_later__gets_the_waiting_batches(outbox_at):
+    outbox = outbox_at()
+    outbox.deliver_to([])
+    outbox.append(make(), 0)
+    outbox.deliver_to([])
+    reporters = Reporters(accepts)
+
+    async with sending(outbox, reporters) as sender:
+        sender.reporters = ["http://moved"]
+        await sender.update()
+        outbox.append(make(), 0)
+        sender.wake()
+        await until(lambda: len(reporters.came["moved"]) == 2)
+
+    assert reporters.came == {"moved": [1, 2]}

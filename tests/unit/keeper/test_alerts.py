@@ -26,7 +26,7 @@ def exported() -> set[str]:
     metrics = Metrics()
     platform = Platform(ChainClient("http://127.0.0.1:1", chain_id=LOCAL_CHAIN_ID), DEPLOYMENT)
     context = TaskContext(platform, RECORD.address, 1, metrics.registry)
-    task_finders(KeeperSettings.model_construct(), context, http=None)
+    task_finders(KeeperSettings.model_construct(), context, http=None, reporter_urls=())
     return set(re.findall(r"^# TYPE (rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
 
 

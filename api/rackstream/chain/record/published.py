@@ -54,7 +54,7 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
     chain_id = client.chain_id
     known = _load(folder, chain_id)
     try:
-        content = _download(url)
+        content = download(url)
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         if known is None:
             raise ConfigurationError(
@@ -69,7 +69,7 @@ async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], N
     if published == known:
         return folder
     if known is not None:
-        _require_addition(known, published, url)
+        require_addition(known, published, url, folder)
     platform = Platform(client, published)
     platform.releases.require_complete()
     if found := await findings(platform):
@@ -100,7 +100,7 @@ def _load(folder: Path, chain_id: int) -> Deployment | None:
         return None
 
 
-def _download(url: str) -> bytes:
+def download(url: str) -> bytes:
     """Raises httpx.HTTPError, ConfigurationError for a URL without TLS, DeploymentMalformed."""
     body = bytearray()
     deadline = time.monotonic() + MAX_SECONDS
@@ -131,15 +131,15 @@ def require_safe(request: httpx.Request) -> None:
         )
 
 
-def _require_addition(known: Deployment, published: Deployment, url: str) -> None:
-    """Raise ConfigurationError if a contract that was verified before is changed or missing."""
+def require_addition(known: Deployment, published: Deployment, url: str, folder: Path) -> None:
+    """Raise ConfigurationError if a contract of the copy in `folder` is changed or missing."""
     after = _entries(published)
     changed = [name for name, entry in _entries(known).items() if after.get(name) != entry]
     if changed:
         raise ConfigurationError(
             f"the record from {host_of(url)} has changed since it was verified:"
             f" {', '.join(changed)}. Deployed contracts never change, so ask the issuer. If it is"
-            f" right, delete {_folder_of(url)}",
+            f" right, delete {folder}",
             value=changed,
         )
 

@@ -10,11 +10,52 @@ from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import SixDecimals, Wallet
 
 if TYPE_CHECKING:
+    from rackstream.domain.signing.announcements import Service
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
 platform = Noun("platform", "Deploy, verify and pause the contracts.")
 dev = Noun("dev", "Tools for test networks and for work on the contracts.")
+
+
+@platform.reads("services")
+async def services(run: Run) -> None:
+    """List the signed URLs of the platform's reporters, gateways and pages for applying."""
+    from rackstream.features.platform.joining import directory_of
+
+    directory = directory_of(run.platform, run.connection)
+    kinds: tuple[Service, ...] = "reporter", "gateway", "admissions"
+    found = [one for kind in kinds for one in await directory.current(kind)]
+    lines = [
+        f"{one.service:12}{one.url}  "
+        + (f"cluster {one.cluster_id}" if one.cluster_id else one.signer)
+        for one in found
+    ]
+    nothing = "No URL is known. `rackstream profile add --platform` names a platform's address."
+    run.show([one.to_json() for one in found], "\n".join(lines) or nothing)
+
+
+@platform.sends("announce", signer="the cluster's operator, or a KYC provider")
+@click.argument("url")
+@click.option(
+    "--cluster",
+    "cluster_id",
+    type=click.IntRange(1, 2**32 - 1),
+    metavar="ID",
+    help="URL is this cluster's gateway. Default: it is your page for applying.",
+)
+async def announce(run: Run, url: str, cluster_id: int | None) -> None:
+    """Sign a URL, and publish it in the platform file. `rackstream apply` does this by itself."""
+    from rackstream.features.platform import joining
+
+    directory = joining.directory_of(run.platform, run.connection)
+    if directory.url is None:
+        raise click.UsageError(
+            "this needs the platform's address: `rackstream profile add --platform`"
+        )
+    service: Service = "gateway" if cluster_id else "admissions"
+    await directory.publish(await joining.announce(run, directory, service, url, cluster_id or 0))
+    run.say(f"{url} is published.")
 
 
 @platform.sends("pause", signer="the guardian")

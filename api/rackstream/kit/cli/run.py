@@ -86,7 +86,7 @@ class Run(Observer):
     @property
     def address(self) -> Address:
         """The account for which the command plans."""
-        return self.mode.sender or self._account.address
+        return self.mode.sender or self.signer.address
 
     @property
     def deployer(self) -> Address | None:
@@ -95,7 +95,7 @@ class Run(Observer):
         return None if alias is None else self._find(alias).address
 
     @cached_property
-    def _account(self) -> Signer:
+    def signer(self) -> Signer:
         account = self.connection.account
         if account is None and self.platform.chain_id != LOCAL_CHAIN_ID:
             raise click.UsageError(
@@ -137,7 +137,7 @@ class Run(Observer):
         self._is_again, self._first, self._recheck = again, first, recheck
         mode = self.mode
         deployer = None if mode.deployer is None else self._find(mode.deployer)
-        signer = self._account if mode.sender is None else Signer(mode.sender)
+        signer = self.signer if mode.sender is None else Signer(mode.sender)
         return await send_plan(self.platform, plan, signer, deployer=deployer, observer=self)
 
     def sign(self, typed_data: Mapping[str, Any], *terms: str) -> Signature:
@@ -151,7 +151,7 @@ class Run(Observer):
             self.warn("Nothing was signed.")
             raise _Stopped
         self._ask(terms)
-        return self._account.sign(typed_data)
+        return self.signer.sign(typed_data)
 
     async def planned(self, plan: Plan) -> None:
         if not plan.steps:

@@ -77,7 +77,7 @@ class StatementCollector:
 
     def __init__(self, http: httpx.AsyncClient, urls: Sequence[str], domain: Eip712Domain) -> None:
         self._http = http
-        self._urls = [url.rstrip("/") for url in urls]
+        self._urls = urls
         self._domain = domain
 
     async def collect(
@@ -110,7 +110,7 @@ class StatementCollector:
             poll.outcomes.append(f"{host_of(url) or url}: {outcome}")
 
         async with asyncio.TaskGroup() as group:
-            pending = {group.create_task(ask(url)) for url in self._urls}
+            pending = {group.create_task(ask(url.rstrip("/"))) for url in self._urls}
             while pending and poll.agreed() is None:
                 _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
             for request in pending:

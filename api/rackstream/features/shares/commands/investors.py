@@ -70,6 +70,34 @@ def given_investor_id(
     return investor_id_of(reference, salt) if reference and salt else None
 
 
+@investor.reads("apply", has_account=True)
+@click.option("--test-dollars", is_flag=True, help="Also ask the platform's faucet for dollars.")
+async def apply(run: Run, test_dollars: bool) -> None:
+    """Apply for admission at the profile's platform. This signs you in, and costs nothing."""
+    from rackstream.features.shares import applying
+
+    if (page := run.connection.apply_url) is None:
+        raise click.UsageError("no page for applying is known: `rackstream profile add --platform`")
+    if await run.platform.identity.can_receive(run.address):
+        run.say(f"{run.address} is admitted.", state="done")
+    else:
+        application = await applying.apply(page, run.signer, "admission")
+        state, code = application.get("state"), application.get("code")
+        check = application.get("checkUrl")
+        step = (
+            f"Have your identity checked at {check}" if check else "Give the KYC provider its code."
+        )
+        text = f"The application {code} is {state}. {step if state == 'pending' else ''}"
+        run.say(
+            f"{run.address} is admitted." if state == "done" else text.strip(),
+            state=state,
+            code=code,
+        )
+    if test_dollars:
+        is_done = (await applying.apply(page, run.signer, "dollars")).get("state") == "done"
+        run.say("You got test dollars." if is_done else "Your test dollars are on their way.")
+
+
 @investor.sends("admit", signer="a KYC provider")
 @click.option("--wallet", type=Wallet(), required=True, help="The investor's wallet.")
 @attestation_options

@@ -1,0 +1,218 @@
+"""The URLs of a platform's services, from the platform file that its web server publishes.
+
+The file is the deployment record with a list `services` of signed announcements. The server is
+not trusted:
+
+1. An announcement counts only while the chain gives its signer that job: a key in the set of
+   reporters, the operator of the gateway's cluster, or a KYC provider.
+2. It is stored, and only one with a higher number replaces it. So a server that hides or replays
+   entries changes nothing for those who have seen them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import tempfile
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+from urllib.parse import urlsplit
+
+import httpx
+import structlog
+from platformdirs import user_data_path
+
+from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import Authority, MetricsOracle
+from rackstream.chain.record.published import download, require_safe
+from rackstream.chain.roles import KYC_PROVIDER_ROLE
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.signing.announcements import Announcement, Service
+from rackstream.domain.signing.codec import parse_json, parse_list, parse_object
+from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.domain.signing.signatures import require_signer
+from rackstream.errors import (
+    BadSignature,
+    InvalidInput,
+    NotAuthorised,
+    Oversized,
+    PeerUnavailable,
+    RackstreamError,
+    reason_of,
+)
+from rackstream.redaction import host_of
+from rackstream.tls import tls_context
+from rackstream.types import Address
+
+_log = structlog.get_logger(__name__)
+
+PATH: Final = "/platform.json"
+
+MAX_ENTRIES: Final = 1_000
+"""The limit for each kind of service."""
+
+POLL_SECONDS: Final = 60.0
+_INCOMPLETE_SECONDS: Final = 10.0
+"""The pause while a reporter's URL is unknown."""
+
+_PARALLEL: Final = 4
+
+
+def file_url(url: str) -> str:
+    """The URL of the platform file, given that or the platform's address."""
+    return url if urlsplit(url).path.strip("/") else url.rstrip("/") + PATH
+
+
+class Directory:
+    """The announcements of one platform. All processes of a user share the stored ones.
+
+    `members` are the keys in the set of reporters. `reporter_urls` is updated in place. Until the
+    chain was asked, it has all stored URLs.
+    """
+
+    def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
+        self._client, self._oracle = client, MetricsOracle(client, oracle)
+        self.url = url and file_url(url)
+        self._path = user_data_path("rackstream") / "services" / f"{client.chain_id}-{oracle}.json"
+        self._known: dict[object, Announcement] = {}
+        self._published: list[Announcement] = []
+        self.members: Sequence[Address] = ()
+        self.reporters = {one.signer: one.url for one in self.stored("reporter")}
+        self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
+
+    def stored(self, service: Service | None = None) -> list[Announcement]:
+        """The newest accepted announcements. Their signers may have lost their job since."""
+        with suppress(OSError, InvalidInput):
+            self._keep(self._parse(self._path.read_bytes()))
+        return [one for one in self._known.values() if service in (None, one.service)]
+
+    async def current(self, service: Service) -> list[Announcement]:
+        """Read the platform file, and return the announcements that count now. If the server does
+        not answer, the stored ones are used. Raises the chain's errors."""
+        with suppress(PeerUnavailable):
+            await self._download()
+        new = [one for one in self._published if one.service == service and self._is_new(one)]
+        signed = [one for one in new[:MAX_ENTRIES] if self._is_signed(one)]
+        valid = await self._with_job(service, [*self.stored(service), *signed])
+        if any(map(self._is_new, valid)):
+            self._store(valid)
+        return [one for one in valid if self._known[one.subject] == one]
+
+    async def accept(self, announcement: Announcement) -> None:
+        """Store an announcement, unless a newer one is stored. Raises NotAuthorised, Oversized."""
+        service, signer = announcement.service, announcement.signer
+        if not self._is_signed(announcement):
+            raise BadSignature(f"{signer} has not signed this for this platform", value=signer)
+        if not await self._with_job(service, [announcement]):
+            raise NotAuthorised(f"{signer} may not announce this {service} URL", value=signer)
+        if len(self.stored(service)) >= MAX_ENTRIES and announcement.subject not in self._known:
+            raise Oversized(f"{service} URLs", MAX_ENTRIES + 1, MAX_ENTRIES)
+        self._store([announcement])
+
+    async def announce(
+        self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
+    ) -> Announcement:
+        """Sign and store a URL, unless it is the newest one. `wanted.number` is the Unix second."""
+        await self.current(wanted.service)
+        known = self._known.get(wanted.subject)
+        if known and known.url == wanted.url:
+            return known
+        wanted = replace(wanted, number=max(wanted.number, known.number + 1 if known else 0))
+        signed = replace(wanted, signature=await sign(self._message(wanted)))
+        await self.accept(signed)
+        return signed
+
+    async def publish(self, announcement: Announcement) -> None:
+        """Send an announcement to the server, unless it was in the platform file when that was
+        last read. Raises PeerUnavailable."""
+        if self.url is None or announcement in self._published:
+            return
+        try:
+            require_safe(httpx.Request("POST", self.url))
+            async with (
+                httpx.AsyncClient(verify=tls_context()) as http,
+                http.stream("POST", self.url, json=announcement.to_json()) as answer,
+            ):
+                answer.raise_for_status()
+        except httpx.HTTPError as error:
+            raise PeerUnavailable(host_of(self.url), reason_of(error)) from error
+
+    async def refresh(self) -> None:
+        """Update `reporters` and `reporter_urls`. Raises the chain's errors."""
+        self.reporters = {one.signer: one.url for one in await self.current("reporter")}
+        self.reporter_urls[:] = dict.fromkeys(self.reporters.values())
+
+    async def follow(self, after: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Refresh until cancelled, and call `after` each time."""
+        while True:
+            try:
+                await self.refresh()
+                if after is not None:
+                    await after()
+            except RackstreamError as error:
+                _log.warning("the reporters' URLs are not updated", reason=error.message)
+            is_complete = self.members and len(self.reporters) == len(self.members)
+            await asyncio.sleep(POLL_SECONDS if is_complete else _INCOMPLETE_SECONDS)
+
+    async def _download(self) -> None:
+        if self.url is None:
+            return
+        self._published = []
+        try:
+            self._published = self._parse(await asyncio.to_thread(download, self.url))
+        except (httpx.HTTPError, httpx.InvalidURL, RackstreamError) as error:
+            raise PeerUnavailable(host_of(self.url), reason_of(error)) from error
+
+    def _parse(self, content: bytes) -> list[Announcement]:
+        """Skips malformed entries, such as the services of a later release."""
+        document = parse_object(parse_json(content, "the platform file"), "the platform file")
+        found = []
+        for entry in parse_list(document.get("services", []), "services")[: 3 * MAX_ENTRIES]:
+            with suppress(InvalidInput):
+                found.append(Announcement.from_json(entry, self._client.chain_id))
+        return found
+
+    async def _with_job(self, service: Service, entries: list[Announcement]) -> list[Announcement]:
+        if service == "reporter":
+            self.members = await self._oracle.reporters()
+            return [one for one in entries if one.signer in self.members]
+        authority = Authority(self._client, await self._oracle.read("authority"))
+
+        async def has_job(one: Announcement) -> bool:
+            if service == "gateway":
+                return await authority.is_operator(one.signer, one.cluster_id)
+            return await authority.has_role(KYC_PROVIDER_ROLE, one.signer)
+
+        answers = await map_concurrently(has_job, entries, _PARALLEL)
+        return [one for one, is_valid in zip(entries, answers, strict=True) if is_valid]
+
+    def _message(self, announcement: Announcement) -> TypedMessage:
+        return announcement.message(self._client.chain_id, self._oracle.address)
+
+    def _is_signed(self, one: Announcement) -> bool:
+        try:
+            require_signer(self._message(one).digest, one.signature, one.signer)
+        except BadSignature:
+            return False
+        return True
+
+    def _is_new(self, one: Announcement) -> bool:
+        return one.subject not in self._known or one.number > self._known[one.subject].number
+
+    def _keep(self, announcements: Iterable[Announcement]) -> None:
+        for one in filter(self._is_new, announcements):
+            self._known[one.subject] = one
+
+    def _store(self, announcements: Iterable[Announcement]) -> None:
+        self._keep(announcements)
+        text = json.dumps({"services": [one.to_json() for one in self.stored()]})
+        try:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
+            with tempfile.NamedTemporaryFile("w", dir=self._path.parent, delete=False) as file:
+                file.write(text)
+            os.replace(file.name, self._path)
+        except OSError as error:
+            _log.warning("the platform's URLs are kept in memory only", reason=str(error))

@@ -1,0 +1,61 @@
+"""Finds a platform's services by its address, and shows who controls it before anybody joins."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import click
+
+from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import PATH, Directory
+from rackstream.chain.roles import ADMIN_ROLE
+from rackstream.domain.signing.announcements import Announcement, Service, parse_public_url
+from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.features.platform.reader import members_of
+from rackstream.kit.cli.connection import Connection, open_platform
+from rackstream.kit.cli.run import Run
+
+
+def directory_of(platform: Platform, connection: Connection) -> Directory:
+    """If the connection's record is not a platform file, only stored URLs are known."""
+    url = connection.deployments
+    is_file = "://" in url and url.endswith(PATH)
+    return Directory(platform.client, platform.oracle.address, url if is_file else None)
+
+
+async def join(connection: Connection, say: Callable[[str], None], *, asks: bool) -> str | None:
+    """Verify the platform's record, name its admins, and ask. Returns its page for applying."""
+    platform = await open_platform(connection, "sources", say)
+    try:
+        admins = await members_of(platform, ADMIN_ROLE)
+        pages = await directory_of(platform, connection).current("admissions")
+    finally:
+        await platform.client.close()
+    say(
+        f"The platform's admin is {' and '.join(admins) or 'nobody'}. An admin appoints all other"
+        " roles. Compare this with an address that you have from the founder, not from this server."
+    )
+    if asks:
+        click.confirm("Join?", abort=True, err=True)
+    return pages[0].url if pages else None
+
+
+async def reporter_urls(connection: Connection, say: Callable[[str], None]) -> list[str]:
+    platform = await open_platform(connection, "none", say)
+    try:
+        return [one.url for one in await directory_of(platform, connection).current("reporter")]
+    finally:
+        await platform.client.close()
+
+
+async def announce(
+    run: Run, directory: Directory, service: Service, url: str, cluster_id: int = 0
+) -> Announcement:
+    """Sign a URL with the command's account, unless it is the newest one. Raises NotAuthorised."""
+    url = parse_public_url(url, run.platform.chain_id)
+
+    async def sign(message: TypedMessage) -> bytes:
+        return run.sign(message.typed_data(), f"Publish {url} as the URL of your {service}.")
+
+    wanted = Announcement(service, run.address, cluster_id, url, await run.platform.now())
+    return await directory.announce(wanted, sign)

@@ -1,0 +1,58 @@
+"""Applies at a platform's page for admission or test dollars, as a wallet in a browser would."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final, Literal
+from urllib.parse import urlsplit
+
+import httpx
+
+from rackstream.chain.signer import KeySigner, Signer
+from rackstream.domain.signing.codec import parse_json, parse_object, to_hex
+from rackstream.errors import ConfigurationError, Conflict, Malformed, PeerUnavailable, reason_of
+from rackstream.redaction import host_of
+from rackstream.tls import tls_context
+
+_TIMEOUT_SECONDS: Final = 30
+_POLLS: Final = 90
+_POLL_SECONDS: Final = 2
+
+
+async def apply(
+    page_url: str, signer: Signer, kind: Literal["admission", "dollars"]
+) -> dict[str, Any]:
+    """Send an application, and wait while an approved one is mined. Returns its `code`, `state`
+    and `checkUrl`. Raises Conflict with the service's reason, or PeerUnavailable."""
+    from eth_account import Account
+    from eth_account.messages import encode_defunct
+
+    if not isinstance(signer, KeySigner):
+        raise ConfigurationError(f"this account cannot sign in here: apply at {page_url}")
+    scheme, host, *_ = urlsplit(page_url)
+    origin = f"{scheme}://{host}"
+    async with httpx.AsyncClient(verify=tls_context(), timeout=_TIMEOUT_SECONDS) as http:
+
+        async def ask(step: str, **body: object) -> dict[str, Any]:
+            try:
+                response = await http.post(f"{origin}/admission/{step}", json=body)
+                answer = dict(parse_object(parse_json(response.content, "answer"), "answer"))
+            except (httpx.HTTPError, Malformed) as error:
+                raise PeerUnavailable(host_of(origin), reason_of(error)) from error
+            if not response.is_success or answer.get("state") == "failed":
+                raise Conflict(f"{host} refused: {answer.get('detail') or answer.get('reason')}")
+            return answer
+
+        challenge = await ask("challenge", kind=kind, wallet=signer.address, origin=origin)
+        # The server chooses the text, so it must not be a sign-in for another site.
+        text, expected = str(challenge.get("message")), f"{host} wants you to sign in"
+        if not text.removeprefix(f"{scheme}://").startswith(expected):
+            raise Malformed("the message to sign", text, f"a sign-in for {host}")
+        signature = to_hex(Account.sign_message(encode_defunct(text=text), signer.key).signature)
+        application = await ask("application", nonce=challenge.get("nonce"), signature=signature)
+        for _ in range(_POLLS):
+            if application.get("state") != "approved":
+                break
+            await asyncio.sleep(_POLL_SECONDS)
+            application = await ask("status", code=application.get("code"))
+    return application

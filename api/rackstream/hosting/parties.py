@@ -1,0 +1,163 @@
+"""The steps of `rackstream apply` for the parties that register no cluster of their own: a
+platform's founder, a reporter, and the operator of somebody else's cluster.
+
+Each function does its party's steps. It returns the next steps of other parties, with their
+commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.plan import Plan
+from rackstream.chain.platform import InsufficientFunds, Platform
+from rackstream.chain.views import ClusterStatus
+from rackstream.domain.signing.announcements import Announcement
+from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.errors import Conflict, PeerUnavailable
+from rackstream.features.clusters import spec_changes
+from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.features.platform import joining
+from rackstream.features.platform.plans import make_minter
+from rackstream.features.reporters.reader import ever_registered, read_operator, read_set
+from rackstream.features.shares import applying
+from rackstream.formatting import UNIT, price, utc
+from rackstream.hosting.config import Config
+from rackstream.hosting.keystores import keystore_of
+from rackstream.kit.cli.accounts import address_in, find_signer
+from rackstream.kit.cli.run import Run
+from rackstream.types import UINT32_MAX
+
+NOT_LIVE: Final = (ClusterStatus.PROPOSED, ClusterStatus.FUNDING)
+
+_FAUCET_USD6: Final = 10**9 * UNIT
+
+
+class WaitingForPlatform(Conflict):
+    """The next step is for another party, such as the platform's registrar."""
+
+    code = "waiting-for-platform"
+
+
+async def equip_admissions(run: Run, config: Config) -> list[str]:
+    """Give the admission service its role, and let it mint test dollars if it has a faucet."""
+    platform, key = run.platform, address_in(keystore_of(config.keys, "admissions"))
+    authority, role = platform.authority, roles.KYC_PROVIDER_ROLE
+    if not await authority.has_role(role, key):
+        if not await authority.has_role(roles.ADMIN_ROLE, run.address):
+            return [f"The admin runs `rackstream platform deploy --kyc-provider {key}`."]
+        text = f"Make {key} a KYC provider."
+        await run.send(Plan.of(authority.step("grantRole", role, key, 0, text=text)))
+    if int(config.services["admissions"].get("faucet_day_usd", 0)):
+        coin = platform.contract("TestUsd")
+        if not await coin.read("minterAllowance", key):
+            if await coin.read("owner") != run.address:
+                return [f"The deployer runs `rackstream dev minter {key}`."]
+            await run.send(await make_minter(platform, run.address, key, _FAUCET_USD6))
+    return []
+
+
+async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
+    """Ask the platform's faucet for test dollars if necessary. Raises InsufficientFunds."""
+    platform, owner = run.platform, run.address
+    if await platform.stablecoin.balance_of(owner) >= bond_usd6:
+        return
+    if platform.deployment.is_test_money and not run.mode.dry_run:
+        for page in (await config.directory(platform).current("admissions"))[:1]:
+            run.warn("Asking the platform for the bond in test dollars.")
+            await applying.apply(page.url, find_signer(str(config.connection.account)), "dollars")
+            await platform.client.catch_up()
+    if (held := await platform.stablecoin.balance_of(owner)) < bond_usd6:
+        raise InsufficientFunds(
+            f"{owner} has {price(held)}, and needs {price(bond_usd6)} for the reporter's bond",
+            value=held,
+            limit=bond_usd6,
+        )
+
+
+async def reporter_set_steps(platform: Platform) -> list[str]:
+    """The oracle admin's next step, if registered reporters are outside the set."""
+    known = await read_set(platform)
+    if known.scheduled_at is not None:
+        return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
+    members = [member.address for member in known.members]
+    others = [await read_operator(platform, one) for one in await ever_registered(platform)]
+    new = [one.address for one in others if one.key and not (one.is_member or one.exit_at)]
+    if not new:
+        return [] if members else ["Reporters join with `rackstream init --as reporter`."]
+    return [
+        "Anybody can register, so the oracle admin checks who the new reporters are. Then it runs"
+        f" `rackstream reporter set schedule {' '.join([*members, *new])}`."
+    ]
+
+
+async def operator_steps(run: Run, config: Config) -> list[str]:
+    """The steps that remain until the cluster is measured. Raises WaitingForPlatform unless the
+    account is its operator."""
+    platform, gpus, manifest = run.platform, config.gpus, config.manifest.name
+    cluster_id = gpus.cluster_id
+    is_offered = await find_vehicle(platform, cluster_id) is not None
+    if not await platform.authority.is_operator(run.address, cluster_id):
+        step = await appointment(platform, cluster_id, run.address)
+        raise WaitingForPlatform(f"{run.address} is not the cluster's operator. {step}")
+    party, steps = "trustee" if is_offered else "issuer", []
+    if not await has_gpus(platform, config):
+        command = f"rackstream cluster spec schedule {cluster_id} --gpus {manifest}"
+        steps.append(f"Send {manifest} to the {party}, who registers the GPUs: `{command}`.")
+    status = (await platform.cluster(cluster_id)).status
+    if status in NOT_LIVE:
+        command = f"rackstream cluster go-live {cluster_id}{' --certificate DOCUMENT' * is_offered}"
+        steps.append(f"When the GPUs are in force and `serve` runs, the {party} runs `{command}`.")
+    elif status is not ClusterStatus.LIVE:
+        steps.append(f"The cluster is {status.name.lower()}, so it sells nothing.")
+    return steps
+
+
+async def appointment(platform: Platform, cluster_id: int, account: str) -> str:
+    """A sentence that says who can make an account the cluster's operator."""
+    if await find_vehicle(platform, cluster_id) is None:
+        command = f"rackstream cluster appoint {cluster_id} --power operator --who {account}"
+        return f"The issuer can appoint it: `{command}`"
+    return (
+        "The offering's terms name the operator. Sponsor, trustee and lenders can appoint another:"
+        f" `rackstream consent request {cluster_id} --operator {account}`"
+    )
+
+
+async def has_gpus(platform: Platform, config: Config) -> bool:
+    """Whether the machine's GPUs are the cluster's registered or scheduled ones."""
+    newest = await spec_changes.spec_at(platform, config.gpus.cluster_id, UINT32_MAX)
+    return newest["gpuSetRoot"] == config.gpus.root
+
+
+async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
+    """The reporters on other machines: those of the file, or else the published ones."""
+    if config.reporters or config.platform_file is None:
+        return config.reporters
+    return [one.url for one in await config.directory(platform).current("reporter")]
+
+
+async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:
+    """Sign the URLs of the gateway and of the page for applying. A reporter signs its own."""
+    platform, urls = run.platform, config.public_urls
+    directory = config.directory(platform)
+    if "admissions" in config.services and "web" in urls and not run.mode.dry_run:
+        key = find_signer(str(keystore_of(config.keys, "admissions")))
+
+        async def sign(message: TypedMessage) -> bytes:
+            return key.sign(message.typed_data())
+
+        if await platform.authority.has_role(roles.KYC_PROVIDER_ROLE, key.address):
+            page = f"{urls['web']}/ready"
+            wanted = Announcement("admissions", key.address, 0, page, await platform.now())
+            await directory.announce(wanted, sign)
+    if "gateway" in urls:
+        signed = await joining.announce(run, directory, "gateway", urls["gateway"], cluster_id)
+        try:
+            if config.platform is not None:
+                await directory.publish(signed)
+        except PeerUnavailable as error:
+            return [f"The gateway's URL is not published: {error.message}. Run this again."]
+    return []

@@ -1,0 +1,51 @@
+"""The platform file: the deployment record, and the URLs that the parties have signed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Final
+
+from fastapi import APIRouter, Request, Response
+from fastapi.responses import JSONResponse
+
+from rackstream.chain import deployments
+from rackstream.chain.deployments import Deployment
+from rackstream.chain.record.directory import PATH, Directory
+from rackstream.domain.signing.announcements import Announcement
+from rackstream.domain.signing.codec import parse_json
+from rackstream.errors import RackstreamError
+from rackstream.kit.web.site import site_of
+from rackstream.service.web.openapi import read_body
+from rackstream.service.web.problems import rackstream_error
+
+_MAX_BODY_BYTES: Final = 2_048
+
+router: Final = APIRouter(include_in_schema=False)
+
+
+@dataclass(frozen=True)
+class PlatformFile:
+    """`record` reads the record again, because each new cluster adds its share."""
+
+    record: Callable[[], Deployment]
+    directory: Directory
+
+
+@router.get(PATH)
+async def get_platform_file(request: Request) -> Response:
+    file = site_of(request).get(PlatformFile)
+    record = deployments.to_json(replace(file.record(), pending=None))
+    return JSONResponse(record | {"services": [one.to_json() for one in file.directory.stored()]})
+
+
+@router.post(PATH)
+async def post_announcement(request: Request) -> Response:
+    site = site_of(request)
+    try:
+        body = parse_json(await read_body(request, _MAX_BODY_BYTES), "body")
+        announcement = Announcement.from_json(body, site.platform.chain_id)
+        await site.get(PlatformFile).directory.accept(announcement)
+    except RackstreamError as error:
+        return await rackstream_error(request, error)
+    return Response(status_code=204)
