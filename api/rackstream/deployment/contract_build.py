@@ -41,9 +41,10 @@ _IMPORT = re.compile(r'^\s*import\b[^;]*?"(\.[^"]+)"\s*;', re.MULTILINE)
 
 
 def is_checkout() -> bool:
-    """Whether the working folder is a checkout of this project, by its `ape-config.yaml`."""
-    config = Path("ape-config.yaml")
-    return config.is_file() and f"name: {PROJECT}" in config.read_text().splitlines()
+    """Whether the working folder is a checkout of this project, and not only has a copy of its
+    `ape-config.yaml`."""
+    has_files = all(Path(name).is_file() for name in SETTINGS)
+    return has_files and f"name: {PROJECT}" in Path("ape-config.yaml").read_text().splitlines()
 
 
 def compile_contracts() -> Any:
