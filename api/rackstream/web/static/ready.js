@@ -35,7 +35,7 @@
       code && ask('/admission/status', { code }).catch((error) => {
         if (error.problem === 'not-found') stored(`application:${account}`, null);
       }),
-      wallet.batchMode(),
+      batches.mode(wallet.connectedProvider(), account),
     ]);
     if (turn !== newest) return;
     const order = stored('order'), state = application?.state, refusal = refusalText(application ?? {});

@@ -11,9 +11,6 @@ const wallet = (() => {
   const BUSY = ['asking', 'signing', 'sent'];
   const SHARE_DECIMALS = 6;
   const UNKNOWN_CHAIN = 4902;
-  /** A wallet's errors that mean "not as a batch" (EIP-5792), such as a declined upgrade of the account. */
-  const NO_BATCH = [4200, -32601, 5700, 5710, 5740, 5750, 5760];
-  const CAPABILITIES_MS = 3_000;
   const NO_HASH = `0x${'0'.repeat(64)}`;
 
   /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
@@ -141,18 +138,6 @@ const wallet = (() => {
   };
 
   const connectedProvider = () => browserWallets().find(({ id }) => id === stored('account')?.wallet)?.provider;
-
-  /** Whether a wallet sends calls as one 'atomic' batch (EIP-5792), even a 'sponsored' one (ERC-7677); else ''. */
-  const batchMode = async (provider = connectedProvider(), account = address()) => {
-    try {
-      const byChain = await Promise.race([provider.request({ method: 'wallet_getCapabilities', params: [account, [chain]] }), pause(CAPABILITIES_MS)]);
-      // Chain 0 stands for all chains.
-      const of = (id) => Object.entries(byChain).find(([key]) => Number(key) === id)?.[1];
-      const { atomic, paymasterService } = { ...of(0), ...of(Number(chain)) };
-      if (!['supported', 'ready'].includes(atomic.status)) return '';
-      return paymasterService?.supported ? 'sponsored' : 'atomic';
-    } catch { return ''; }
-  };
 
   /** The wallet that the visitor has chosen, or the only one. `retry` runs after a choice. */
   const findWallet = (retry, job) => {
@@ -392,44 +377,7 @@ const wallet = (() => {
 
     const dismissal = (label) => element('button', { className: 'link', type: 'button', textContent: label, onclick: () => { attempt.isDismissed = true; } });
 
-    /** The contract's reason for refusing a batch; null if it would pass now. */
-    const obstacleOf = ({ calls }) => ask(`/portfolio/${owner}/obstacle?calls=${calls.map(({ to, data }) => `${to}:${data}`)}`)
-      .then(() => null, (error) => (error.problem === 'transaction-refused' ? error.message : null));
-
-    /** Returns the batch's id. */
-    const sendBatch = async (from, step) => {
-      const calls = step.calls.map(({ to, data }) => ({ to, data, value: '0x0' }));
-      const capabilities = step.paymaster ? { paymasterService: { url: location.origin + step.paymaster } } : {};
-      try {
-        return (await request('wallet_sendCalls', [{ version: '2.0.0', from, chainId: chain, atomicRequired: true, calls, capabilities }])).id;
-      } catch (error) {
-        if (NO_BATCH.includes(codeOf(error))) throw new Halt('Your wallet did not take the steps together. Nothing was sent.', ['Sign them one by one', again({ batch: '' })]);
-        throw REASONS[codeOf(error)] ? error : await failureOfBatch(step, wordsOf(error));
-      }
-    };
-
-    const failureOfBatch = async (step, otherwise) => {
-      const obstacle = await obstacleOf(step);
-      if (obstacle) return new Halt(`It failed, and nothing was paid. ${obstacle}`);
-      return new Halt(otherwise, ...step.paymaster ? [['Pay the network fee myself', again({ batch: 'atomic' })]] : []);
-    };
-
-    /** NO_HASH while the batch waits, or if the wallet does not say. The server then searches the blocks. */
-    const hashOfBatch = async (step, id) => {
-      const asked = (provider ?? connectedProvider())?.request({ method: 'wallet_getCallsStatus', params: [id] });
-      const { status, receipts } = await Promise.race([asked, pause(PATIENCE_MS)]).catch(() => null) ?? {};
-      const hash = receipts?.at(-1)?.transactionHash;
-      if (status >= 400 && !hash) throw await failureOfBatch(step, 'Your wallet could not send it. Nothing was paid.');
-      return hash ?? NO_HASH;
-    };
-
-    /** The outcome of a batch's last call, with the results of the others, or with the reason of its failure. */
-    const outcomeOfBatch = async (step, last) => {
-      if (!last.hasSucceeded) return { ...last, text: await obstacleOf(step) ?? last.text };
-      const others = await Promise.all(step.calls.slice(0, -1).filter((call) => !call.isApproval)
-        .map(({ to, data }) => ask(`/portfolio/${owner}/transaction/${last.hash}?${new URLSearchParams({ to, data })}`).catch(() => ({}))));
-      return { ...last, text: [...new Set([...others, last].filter((one) => one.hasSucceeded).map(({ text }) => text))].join('\n') };
-    };
+    const forBatch = () => ({ owner, provider: provider ?? connectedProvider(), request, again });
 
     /** Signs in (ERC-4361) and asks the admission service for `job.wish`. It waits for all that needs no provider. */
     const apply = async (from) => {
@@ -455,10 +403,10 @@ const wallet = (() => {
     const follow = async (step, hash, { since, sender, nonce, batchId }) => {
       const sentAt = performance.now(), { to, data } = step.calls?.at(-1) ?? step;
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
-        if (batchId) hash = await hashOfBatch(step, batchId);
+        if (batchId) hash = await batches.hashOf(forBatch(), step, batchId) ?? NO_HASH;
         const outcome = await ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`).catch(() => ({}));
         if (outcome.isCancelled) throw new Halt('You cancelled it in your wallet. Only the network fee was paid.');
-        if (outcome.block) return batchId ? outcomeOfBatch(step, outcome) : outcome;
+        if (outcome.block) return batchId ? batches.outcomeOf(forBatch(), step, outcome) : outcome;
         since = outcome.since ?? since;
         if (performance.now() - sentAt > SLOW_MS && place.dataset.state === 'sent' && (batchId || hash !== NO_HASH)) {
           say('slow', 'The network has not confirmed it yet. Your wallet shows whether it waits, for example for other signers. This page keeps watching.', [...named(hash), dismissal('Stop watching')]);
@@ -474,7 +422,7 @@ const wallet = (() => {
       const seen = new Set();
       if (!isTestAccount) {
         query.set('signer', from);
-        query.set('batch', job.batch ?? await batchMode(provider, from));
+        query.set('batch', job.batch ?? await batches.mode(provider, from));
       }
       for (let last = null, outcome = { block: 0 }; ;) {
         const step = await ask(`/portfolio/${owner}/${job.kind}?${query}`).catch(async (error) => {
@@ -495,7 +443,7 @@ const wallet = (() => {
         const watch = { since: Math.max(newest.block, outcome.block), sender: isBatch ? '' : from, nonce: newest.nonce };
         const remember = (hash) => underWay({ step, hash, watch, owner, earlier, kind: job.kind, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
         remember(NO_HASH);
-        if (isBatch) watch.batchId = await sendBatch(from, step);
+        if (isBatch) watch.batchId = await batches.send(forBatch(), step, from);
         const hash = isBatch ? NO_HASH : await request('eth_sendTransaction', [{ from, to: step.to, data: step.data, value: '0x0', chainId: chain }]);
         remember(hash);
         attempts.set(place, attempt);
@@ -627,7 +575,8 @@ const wallet = (() => {
   showAccount();
 
   return {
-    Halt, address, ask, batchMode, begin, element, fieldsOf, hasAdmissions, isBusy, pause, refuse, short, show, stored, withDays, wordsOf,
+    Halt, REASONS, address, ask, begin, chain, codeOf, connectedProvider, element, fieldsOf, hasAdmissions, isBusy,
+    pause, refuse, short, show, stored, withDays, wordsOf,
     hasWallet: () => browserWallets().length > 0,
     isTestAccount: () => stored('account')?.wallet === testAccount.id,
   };
