@@ -410,7 +410,7 @@ class InvestorConsole:
         return self._runner(account_of(self._or_me(who))).order(verb, **values)
 
     def _for_typing(self, method: Callable[..., Any]) -> Callable[..., Rows | Record | None]:
-        """Send a verb's order, return its result as plain data, and print its errors."""
+        """Wrap a verb: send its order, return its result as plain data, and print its errors."""
         has_own_yes = "yes" in inspect.signature(method).parameters
 
         @wraps(method)
@@ -452,7 +452,7 @@ def load_ipython_extension(shell: Any) -> None:
 
 
 def _send(order: Order, *, asks: bool) -> None:
-    """The order has printed its terms. It prints each transaction and its result, too."""
+    """Send an order whose terms were printed. It prints each transaction and the result."""
     while order.transactions:
         if asks:
             ask_to_sign()

@@ -29,7 +29,7 @@ class Rows(Shown, list[dict[str, Any]]):
 
 
 class Record(Shown, dict[str, Any]):
-    """One thing, by its fields."""
+    """A single result, as a dictionary of its fields."""
 
 
 def result_of(printout: Printout) -> Rows | Record:

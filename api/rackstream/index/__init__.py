@@ -1,1 +1,1 @@
-"""The index behind the web pages: past events, and what follows from them."""
+"""The index behind the web pages: past events, and the state derived from them."""

@@ -38,7 +38,7 @@ _REPLAYED: Final = {
     "CapitalProceeds": {"CapitalClaimed"},
     "ShareMarket": {"Traded"},
 }
-"""The events from which more follows than their own entry, by contract."""
+"""By contract, the events that are replayed to derive state, and not only stored."""
 
 _OWNERS: Final = {
     "Transfer": ("from", "to"),
@@ -48,7 +48,7 @@ _OWNERS: Final = {
     # A payee's successor receives the money.
     "AssignedIncomeClaimed": ("owner", "payee"),
 }
-"""The fields with the owners whose accounts an event needs."""
+"""For each event, the fields that name the owners whose accounts must be loaded."""
 
 
 @cache
@@ -76,7 +76,7 @@ class _Replayed:
 
 @dataclass(slots=True)
 class _States:
-    """The newest states of what the events change."""
+    """The newest states of the streams and accounts that the events change."""
 
     ledgers: dict[ClusterId, ShareReplay] = field(default_factory=dict)
     splits: dict[ClusterId, SplitTotals] = field(default_factory=dict)

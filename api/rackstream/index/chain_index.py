@@ -101,9 +101,10 @@ class ChainIndex:
             await self._database.close()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:
-        """The clusters whose shares an address has or had until a final block; None if the index
-        does not know that within a second, or differs from a contract. While it reads old events,
-        nobody waits.
+        """The clusters in which an address ever held shares, up to a final block.
+
+        None if the index cannot answer within a second, or differs from a contract. While the index
+        reads old events, the answer comes without waiting.
         """
         if not self._is_open or self._comparison.different:
             return None
@@ -123,7 +124,7 @@ class ChainIndex:
             return None
 
     async def status(self) -> IndexStatus:
-        """Raises StoreUnavailable, and NotStarted until the database has its tables."""
+        """Read the index's status. Raises StoreUnavailable, or NotStarted before the migration."""
         if not self._is_open:
             raise NotStarted("the index is not open yet")
         await self._database.ping()

@@ -33,7 +33,7 @@ _log = structlog.get_logger(__name__)
 ACCOUNTS_PER_MINUTE: Final = 30
 
 _RECENT: Final = 256
-"""Changed accounts that wait for their comparison. Older ones are dropped."""
+"""The maximum number of changed accounts queued for comparison. Older ones are dropped."""
 
 
 class ComparedAccount(NamedTuple):
@@ -44,7 +44,7 @@ class ComparedAccount(NamedTuple):
 
 
 class _Figures(NamedTuple):
-    """`earned` is not paid out, in 2⁻⁷² × 10⁻⁶ dollars."""
+    """The compared figures of an account. `earned` is unpaid income, in 2⁻⁷² × 10⁻⁶ dollars."""
 
     balance: int
     earning_shares: int
@@ -129,7 +129,7 @@ class IndexComparison:
         self._metrics.different(len(self.different))
 
     def _next_different(self) -> ComparedAccount | None:
-        """The one that has waited longest."""
+        """The differing account that has waited longest for another comparison."""
         found = next(iter(self.different), None)
         if found is not None:
             self.different[found] = self.different.pop(found)
@@ -163,7 +163,7 @@ class IndexComparison:
             state.income.units,
             state.claimed_usd6,
             state.earned(stream.at(position.time)),
-            # Those of a lost wallet are compared with its successor's.
+            # A lost wallet's income payments are compared in its successor's account.
             0 if state.successor else income,
             capital,
             (await self._store.splits([cluster_id])).get(cluster_id, SplitTotals()),

@@ -38,18 +38,18 @@ from rackstream.types import Address, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_BLOCKS: Final = 100_000
-"""The most blocks of a range, so that progress is stored even where there are no events."""
+"""The maximum number of blocks in a range, so that progress is stored even without events."""
 
 FIRST_RANGE: Final = 1_000
 """Blocks of the first range. Later ones depend on the number of events that were found."""
 
 RANGE_EVENTS: Final = 4_000
-"""Events of a range, roughly. They are in memory together."""
+"""The approximate number of events in a range. They are held in memory together."""
 
 _PARALLEL: Final = 8
 
 NOT_INDEXED: Final = frozenset({"TestUsd"})
-"""The stablecoin's events concern all of its holders."""
+"""The stablecoin is not indexed, because its events concern all of its holders."""
 
 
 class ChainIndexer:
@@ -90,7 +90,7 @@ class ChainIndexer:
         return newest.number
 
     async def observe(self) -> None:
-        """Only find out what another process has read."""
+        """Update the position from the database, which another process writes."""
         await self.find_target()
         self.position = await self._store.position()
 
@@ -114,7 +114,7 @@ class ChainIndexer:
     async def _still_valid(self, newest: int) -> IndexedBlock | None:
         """The position, after deleting blocks that the chain no longer has."""
         position = await self._store.position()
-        # A node that is behind, or a chain that was set back, can only confirm what it has.
+        # A node that is behind, or a chain that was reset, can only confirm blocks that it has.
         known = await self._store.block_until(newest)
         if known is None or await self._has(known):
             return position

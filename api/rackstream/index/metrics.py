@@ -33,14 +33,13 @@ class IndexMetrics(ServiceMetrics):
         self._events.inc(events)
 
     def watch(self, block: Callable[[], int], behind: Callable[[], int]) -> None:
-        """Ask for the last block that was read, and for the number of final blocks after it, each
-        time when the metrics are read: they also count while the index is stuck.
-        """
+        """Register callbacks for the last block read and the number of final blocks after it. They
+        run at every scrape, so the metrics stay current while the index is stuck."""
         self._block.set_function(block)
         self._behind.set_function(behind)
 
     def compared(self, is_equal: bool) -> None:
-        """An account was compared."""
+        """Count a comparison of an account."""
         self._compared.labels("equal" if is_equal else "different").inc()
 
     def different(self, accounts: int) -> None:

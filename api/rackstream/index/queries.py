@@ -55,7 +55,7 @@ class ShareHolder:
 
 @dataclass(frozen=True, slots=True)
 class HolderPlace:
-    """The start of a page of holders: behind a holder, as of a block."""
+    """A cursor for pages of holders: the last holder shown, and the block of the first page."""
 
     block: int
     balance: int
@@ -63,7 +63,7 @@ class HolderPlace:
 
     @classmethod
     def parse(cls, value: str) -> Self:
-        """Raises Malformed."""
+        """Parse a cursor. Raises Malformed."""
         match = _HOLDER_PLACE.fullmatch(value)
         if match is None:
             raise Malformed("after", value, "a page's `next`, such as 120-5000000-0x…")
@@ -88,14 +88,14 @@ class HolderPage:
 
 @dataclass(frozen=True, slots=True)
 class EventPosition:
-    """The start of a page of events or payments: before an event."""
+    """A cursor for pages of events or payments. The next page starts before this event."""
 
     block: int
     log_index: int
 
     @classmethod
     def parse(cls, value: str) -> Self:
-        """Raises Malformed."""
+        """Parse a cursor. Raises Malformed."""
         match = _EVENT_POSITION.fullmatch(value)
         if match is None:
             raise Malformed("before", value, "an entry's position, such as 120-3")
@@ -130,8 +130,7 @@ class AccountDay:
 
 @dataclass(frozen=True, slots=True)
 class IncomePayment:
-    """A payment. `kind` is `income`, `assigned`, `capital` or `sale`. `account` is whose money it
-    was."""
+    """A payment of `account`'s money. `kind` is `income`, `assigned`, `capital` or `sale`."""
 
     position: EventPosition
     time: int
@@ -171,7 +170,8 @@ class IndexQueries:
 
     @asynccontextmanager
     async def together(self) -> AsyncIterator[IndexQueries]:
-        """Queries that see one state of the index, and share one transaction. Use them in turn."""
+        """Queries that share one transaction, and so see one state. Do not run them
+        concurrently."""
         async with self._snapshot() as index:
             queries = copy(self)
             queries._shared = index

@@ -1,6 +1,6 @@
-"""Runs the verbs of the command line for a synchronous caller, and pauses them at their question.
+"""Runs commands for a synchronous caller, and pauses them where they ask for confirmation.
 
-The event loop runs only while the caller waits for it. So a paused verb does nothing until the
+The event loop runs only while the caller waits for it. So a paused command does nothing until the
 caller resumes it, and no transaction is ever sent in the background.
 """
 
@@ -39,7 +39,7 @@ _log = logging.getLogger("rackstream")
 
 
 class PausingRun(Run):
-    """Keeps what a verb says. Where a command would ask its question, it calls `pause`."""
+    """Captures a command's output, and calls `pause` instead of asking for confirmation."""
 
     def __init__(
         self,

@@ -79,7 +79,7 @@ def deploy(
 
 
 async def _check_account(run: Run) -> Address | None:
-    """An unknown alias fails now, instead of in the first order."""
+    """Check the account now, so that an unknown alias does not fail in the first order."""
     return None if run.connection.account is None else run.address
 
 

@@ -78,7 +78,7 @@ class Rows(list[_Row], Generic[_Row]):
 
 
 class Result(Model):
-    """One thing that prints as tables."""
+    """A single result that prints as tables."""
 
     _printout: Printout
 

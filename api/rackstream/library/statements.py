@@ -23,7 +23,7 @@ from rackstream.types import Address
 
 
 async def read(platform: Platform, owner: Address, year: int, zone: str) -> IncomeStatement:
-    """The account's statement. Raises as `StatementReader.read`, and Malformed, OutOfRange."""
+    """Read a statement. Raises Malformed, OutOfRange and the errors of `StatementReader.read`."""
     return await StatementReader(platform).read(owner, Year(year, parse_zone(zone)))
 
 

@@ -30,7 +30,7 @@ EARNED: Final = ("day", "cluster", "share", "source", "usd", "units")
 KINDS: Final = ("xlsx", "csv", "json")
 PAID: Final = ("paid_at", "cluster", "share", "kind", "usd", "units", "paid_to", "transaction")
 TRADES: Final = ("traded_at", "cluster", "kind", "shares", "usd", "units", "transaction")
-"""Shares and dollars are negative if the holder gave them."""
+"""The columns of trades. Shares and dollars are negative if the holder gave them."""
 
 _OPTIONAL: Final = ("interest paid", "trades")
 """The tables that get a file or a sheet only if they have rows."""
@@ -67,7 +67,7 @@ _WIDTHS: Final = {
     "usd": 24,
 }
 
-# XML 1.0 has no form for these.
+# XML 1.0 cannot represent these characters.
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 _CONTROL: Final = re.compile("[\x00-\x1f]")
 
@@ -143,7 +143,7 @@ def _money(usd6: int) -> tuple[Decimal, int]:
 
 
 def to_json(statement: IncomeStatement) -> dict[str, Any]:
-    """The statement as JSON. Units are strings, since they can exceed what JavaScript counts."""
+    """The statement as JSON. Units are strings, since they can exceed JavaScript's integers."""
     tables, rates = _tables(statement), statement.rates
 
     def table(title: str) -> dict[str, object]:
@@ -191,7 +191,7 @@ def _text(value: object) -> str:
 
 
 def kind_of(path: Path) -> str:
-    """The one of KINDS that a file's name ends in. Raises Malformed."""
+    """The format in KINDS that a file's extension names. Raises Malformed."""
     kind = path.suffix.lower().removeprefix(".")
     if kind not in KINDS:
         raise Malformed("file", path.name, "a name that ends in .xlsx, .csv or .json")
@@ -241,7 +241,7 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
 
 
 def _csv_cell(value: object) -> str:
-    """An apostrophe keeps a text from becoming a formula, also where semicolons separate cells."""
+    """Prefix an apostrophe to text that could become a formula, even after a semicolon."""
     if not isinstance(value, str):
         return _text(value)
     parts = _CONTROL.sub("\ufffd", value).split(";")

@@ -208,9 +208,8 @@ def parse_zone(name: str) -> ZoneInfo:
 
 
 def days_of(year: Year, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:
-    """The days with income. `totals` is what had been earned in whole units at each begin of
-    `Year.days`, as far as it is known.
-    """
+    """The days with income. `totals` has the total earned, in whole units, at the start of each day
+    in `Year.days`, as far as it is known."""
     return [
         EarnedDay(day, share, source, after - before)
         for day, before, after in zip(year.days(), totals, totals[1:], strict=False)

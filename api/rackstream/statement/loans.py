@@ -92,11 +92,11 @@ class _LenderReplay:
     claimed: int = 0
     _supply: int = 0
     _balance: int = 0
-    # The lender's, in 2⁻⁷² × 10⁻⁶ dollars.
+    # The lender's amounts, in 2⁻⁷² × 10⁻⁶ dollars.
     _unclaimed_interest: int = 0
 
     def apply(self, event: DecodedEvent) -> dict[PaymentKind, int]:
-        """Returns what the event paid to the lender."""
+        """Apply an event, and return what it paid to the lender."""
         fields = event.fields
         if event.name == "Transfer":
             sender, receiver, units = fields["from"], fields["to"], fields["value"]

@@ -282,7 +282,7 @@ class StatementReader(EventReader):
 
 
 class _History:
-    """One share's income stream, and the holder's part of it. `advance` before each event."""
+    """One share's income stream and the holder's part of it. Call `advance` before each event."""
 
     def __init__(self, share: Share, wallets: _HolderWallets, year: Year) -> None:
         self.share = share
@@ -310,7 +310,7 @@ class _History:
         self._now = to
 
     def finish(self) -> None:
-        """Note what was earned of the present day."""
+        """Record the income of the current day so far."""
         if 0 < len(self._totals[Source.SHARES]) < len(self._midnights):
             self._note(self._now)
 
@@ -344,7 +344,7 @@ class _History:
             )
 
     def _change(self, index: int, wallet: Address, units: int) -> None:
-        """Let `units` more earn for a wallet, if it is the holder's."""
+        """Add `units` to the shares that earn for a wallet, if it is the holder's."""
         if source := self._sources.get(wallet):
             self._incomes[source].change(index, units)
 
@@ -410,7 +410,7 @@ def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEven
 
 
 def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
-    """Whether the event changes the stream, or the family's part of it."""
+    """Whether the event changes the stream, or the part of the holder's wallets (`family`)."""
     fields = event.fields
     if event.name == "Transfer":
         return not family.isdisjoint((fields["from"], fields["to"])) or NOBODY in (
@@ -423,7 +423,7 @@ def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:
 
 
 def _kind_of(event: DecodedEvent, family: set[Address]) -> PaymentKind | None:
-    """The kind of payment that the event reports to the family, if any."""
+    """The kind of payment that the event makes to the holder's wallets, if any."""
     if event.name == "IncomeClaimed" and event.fields["owner"] in family:
         return PaymentKind.INCOME
     if event.name == "AssignedIncomeClaimed" and event.fields["payee"] in family:

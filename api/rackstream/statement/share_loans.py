@@ -45,7 +45,7 @@ class ShareLoanPayments(EventReader):
         return await self._loans.wallet_of(loan, block=self._to)
 
     async def of_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
-        """The sales of its collateral, and the interest that it paid."""
+        """The sales of a borrower's collateral, and the interest that the borrower paid."""
         sales, interest = list[Payout](), list[Payout]()
         share, wallet = await self._share(loan.cluster_id), await self.wallet_of(loan)
         for event in await self._events_of(loan):
@@ -60,7 +60,7 @@ class ShareLoanPayments(EventReader):
         return sales, interest
 
     async def of_lender(self, lender: Address) -> list[Payout] | None:
-        """The interest and principal that it received; None if it never had a loan."""
+        """The interest and principal that a lender received; None if it never had a loan."""
         me, span = address_word(lender), (self._start, self._to)
         own = await self._events(
             self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me

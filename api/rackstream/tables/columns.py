@@ -65,7 +65,7 @@ class Place:
 
     @property
     def label(self) -> str:
-        """All that is said about the column's unit or time zone."""
+        """The text that states the column's unit or time zone."""
         if self.is_unit_given:
             return self.unit
         return self.name if self.unit in self.name else f"{self.name} {self.unit}"

@@ -21,7 +21,7 @@ from rackstream.tables.workbook import workbook_sheets
 MAX_ROWS: Final = 50_000_000
 
 MAX_BYTES: Final = 10**10
-"""The size of an unpacked CSV file."""
+"""The maximum size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
 """Longer lines are split, which gives them the wrong number of cells."""
@@ -127,9 +127,9 @@ def _unpacked(file: BufferedReader) -> BufferedReader | gzip.GzipFile:
 
 
 def _check_size(content: BufferedReader | gzip.GzipFile) -> None:
-    """Count the lines first, which is about fifty times as fast as parsing them."""
+    """Refuse a file with too many lines. Counting is about fifty times as fast as parsing."""
     size = rows = 0
-    # Damage is reported by the pass that knows its row.
+    # Damage is reported later, by the pass that knows the row.
     with suppress(*_DAMAGED):
         for chunk in iter(partial(content.read, _MAX_LINE), b""):
             size += len(chunk)
@@ -155,7 +155,7 @@ def _encoding(start: bytes) -> str:
         return "utf-32"
     if start.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
         return "utf-16"
-    # Without a mark: in UTF-16, every other byte of a plain text is zero.
+    # Detect UTF-16 without a byte order mark: every other byte of plain text is zero.
     for encoding, zeros in (("utf-16-le", start[1::2]), ("utf-16-be", start[::2])):
         if 2 * zeros.count(0) > len(zeros):
             return encoding

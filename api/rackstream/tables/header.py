@@ -20,7 +20,7 @@ SEPARATORS: Final = (",", ";", "\t", "|")
 _SHOWN_CHARS: Final = 60
 _SHOWN_NAMES: Final = 8
 _DATA: Final = re.compile(r"\W{0,3}\d")
-"""Times, numbers and addresses begin with a digit. Names hardly do."""
+"""Matches data: times, numbers and addresses begin with a digit, and names rarely do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +121,7 @@ class Header:
         return f"column {name} is missing; the header is {self._shown}: {remedy}"
 
     def _score(self) -> tuple[bool, int, int, int]:
-        """Higher for more columns, then for more usual names. Of equals, the first row counts."""
+        """Rate a header by its number of columns, then by its names. The first row wins a tie."""
         found = {places[0].index for places in self.places.values() if places}
         ranks = sum(place.rank for place in self.required)
         if self.is_complete:
@@ -148,7 +148,7 @@ class Header:
         return cls.of(first, columns)
 
     def _with_units(self, row: int, below: Sequence[str]) -> Header:
-        """The row below the header is one of units if no required cell in it has a digit."""
+        """Read the row below the header as units, if none of its required cells has a digit."""
         if len(below) <= max(place.index for place in self.required):
             return self
         cells = "".join(below[place.index].strip(" ()[]") for place in self.required)

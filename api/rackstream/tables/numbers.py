@@ -36,7 +36,7 @@ _MILLIONTH: Final = Decimal("0.000001")
 _FLOAT_ERROR: Final = Decimal("1e-15")
 _LONG_FRACTION: Final = re.compile(r"\d{1,15}\.\d{7,40}")
 
-# What shows the notation of a column's amounts. A mark that occurs twice separates thousands.
+# Patterns that reveal a column's notation. A mark that occurs twice separates thousands.
 _DECIMAL_COMMA: Final = re.compile(
     r"\d+,(?:\d{1,2}|\d{4,})|\d{4,},\d+|0+,\d+|\d{1,3}(?:[. '’]\d{3})+,\d+"
     r"|\d{1,3}(?:\.\d{3}){2,}|\d,\d+[eE][+-]?\d+"
@@ -61,7 +61,7 @@ def has_no_reading(text: str) -> bool:
 
 
 def is_placeholder(text: str) -> bool:
-    """Like `has_no_reading`, but for names, which may begin with "#"."""
+    """Whether a cell for a name is empty or says that it has none. A name may begin with "#"."""
     return text.strip("+- []#").casefold() in _NO_READING or bool(_MESSAGE.fullmatch(text.strip()))
 
 
@@ -195,7 +195,7 @@ def _mark_of(
             f" {rows['.']}: use one of them",
             row=rows["."],
         )
-    # Where commas separate the cells, one within a cell may be a slip.
+    # If commas separate the cells, a comma within a cell may be a typing error.
     if "," in rows and separator != ",":
         return ","
     return "." if "." in rows else None

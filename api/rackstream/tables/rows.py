@@ -16,7 +16,7 @@ from rackstream.tables.json_lines import is_json, json_names, json_rows
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
 MAX_EMPTY_ROWS: Final = 1_100_000
-"""More than the rows of a sheet, all of which a spreadsheet may save."""
+"""The limit of empty rows. It exceeds a full sheet, because spreadsheets may save every row."""
 
 _TOTALS: Final = frozenset({
     "total", "totals", "grand total", "subtotal", "sum",
@@ -177,7 +177,7 @@ class Rows:
             ) from None
 
     def _fitted(self, fields: list[str], row: int) -> list[str]:
-        """A row of another length than the header, at the header's. Raises TableRefused."""
+        """Pad or trim a row to the header's length. Raises TableRefused."""
         width = len(self._header.names)
         if not any(map(str.strip, fields)) or (len(fields) == 1 and fields[0].startswith("```")):
             return [""] * width

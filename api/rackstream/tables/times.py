@@ -72,7 +72,7 @@ _MONTHS: Final = (
 _MAX_DAY: Final = 31
 
 MAX_HELD_ROWS: Final = 200_000
-"""The maximum rows that wait for a later one that shows how their times are written."""
+"""The maximum number of rows buffered until a later row reveals the format of their times."""
 
 _CACHED_TIMES: Final = 100_000
 
@@ -132,7 +132,7 @@ class TimeColumn:
         return self._orders[0] if len(self._orders) == 1 else None
 
     def parse(self, text: str, row: int) -> int:
-        """Raises TableRefused with the row."""
+        """Parse one time. Raises TableRefused with the row."""
         spelled = text.strip().removesuffix(" UTC").removesuffix(" GMT")
         if not _ISO.fullmatch(spelled):
             number = plain_number(spelled)
@@ -311,14 +311,14 @@ def _unit_of(number: Decimal, text: str) -> Decimal:
 
 
 def _without_rounding(at_us: int, days: Decimal) -> int:
-    """Spreadsheets show days with five decimals, which is not exact to the second."""
+    """Undo the rounding of spreadsheets, whose five decimals of a day miss the exact second."""
     exponent = days.as_tuple().exponent
     step = SECOND_US if isinstance(exponent, int) and exponent >= -_SHOWN_DECIMALS else 1_000
     return (at_us + step // 2) // step * step
 
 
 def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
-    """Years with two digits are from 2000 on."""
+    """Rewrite a matched date in ISO format. Two-digit years count from 2000."""
     year, month, day = date
     hour = int(found["hour"])
     if found["half"] and 1 <= hour <= 12:

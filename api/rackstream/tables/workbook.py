@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from openpyxl.workbook import Workbook
 
 MAX_BYTES: Final = 1_000_000_000
-"""The size of an unpacked workbook. A full sheet with ten columns of numbers has about 500 MB."""
+"""The maximum size of an unpacked workbook. A full sheet of ten columns has about 500 MB."""
 
 _OTHER_FORMATS: Final = {
     "xl/workbook.bin": "a binary Excel workbook (.xlsb)",
@@ -171,7 +171,7 @@ def _text(cell: Any, decimal_mark: str, shows_currency: bool) -> str:
 
 
 def _shown(value: float) -> str:
-    """Spreadsheets show 15 digits: 0.1 + 0.2 is 0.3. A number with more digits keeps them."""
+    """Round a number to the 15 digits that spreadsheets show, unless it really has more."""
     if isinstance(value, int):
         return str(value)
     rounded = f"{value:.{_SPREADSHEET_DIGITS}g}"

@@ -15,13 +15,13 @@ from rackstream.types import Address, ClusterId
 
 
 def cure_usd6(loan: LoanReading, now: int) -> int:
-    """The whole dollars that keep a loan out of default for a day."""
+    """The payment, in whole dollars, that keeps a loan out of default for a day."""
     usd6 = loan.service.cure_up(loan.debt_usd6, now, loan.state.terms.grace_seconds, SECONDS_A_DAY)
     return usd6 + -usd6 % UNIT
 
 
 async def cure(platform: Platform, payer: Address, cluster_id: ClusterId, rank: int) -> Plan:
-    """The payment; once it is made, the end of the auction. Raises InsufficientFunds."""
+    """Plan the arrears payment or, once paid, the auction's end. Raises InsufficientFunds."""
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     sale = await AuctionReader(platform).sale(cluster_id, block)

@@ -1,4 +1,4 @@
-"""Plans the opening of an auction by lenders, bids, its end, and withdrawals."""
+"""Plans opening an auction, bidding, closing it, and withdrawing bids."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ async def enforce(
 
 
 async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: int) -> Plan:
-    """Raises NotFound, BidRefused, InsufficientFunds, ContractReverted."""
+    """Plan a bid. Raises NotFound, BidRefused, InsufficientFunds, ContractReverted."""
     sale, _ = await read_sale(platform, cluster_id)
     lot, now = sale.lot, await platform.now()
     if lot is None or sale.stage(now) is not Stage.BIDDING:
@@ -122,7 +122,7 @@ def low_bid(sale: Sale) -> str | None:
 
 
 async def pause(platform: Platform) -> str | None:
-    """A reason not to close any auction, during a pause and the day after."""
+    """A reason not to close any auction, while income is paused and for a day after."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
     reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
     return reason if await platform.now() < until else None
@@ -153,7 +153,7 @@ def withdrawal(sale: Sale, bidder: Address) -> Step:
 
 
 async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) -> Step | None:
-    """The Auction uses a bidder's refundable money first."""
+    """The approval for the part of a bid that the bidder's refundable money does not cover."""
     missing = usd6 - sale.refundable_usd6.get(bidder, 0)
     return await platform.approval(bidder, sale.auction, missing) if missing > 0 else None
 

@@ -53,8 +53,8 @@ class Bid:
 
 @dataclass(frozen=True, slots=True)
 class Appraisal:
-    """The GPUs' book value, the lowest bid that keepers close, and the whole dollars that would
-    keep the loans in default sound for a day. With `is_floor`, nobody can close a lower bid."""
+    """The GPUs' book value, the lowest bid that keepers accept, and the payment that cures all
+    defaults for a day. If `is_floor`, nobody can close the auction at a lower bid."""
 
     book_usd6: int
     fair_usd6: int
@@ -101,7 +101,7 @@ class Sale:
 
     @property
     def floor_usd6(self) -> int:
-        """0 if the release has none, or no sale is at stake."""
+        """The lowest price of a sale; 0 if the release has no floor or no sale is possible."""
         return self.appraisal.fair_usd6 if self.appraisal and self.appraisal.is_floor else 0
 
     @property
@@ -133,7 +133,7 @@ class Sale:
 
 
 class AuctionReader:
-    """Keeps the events that it has read. Its methods raise Unavailable or ChainError."""
+    """Reads auctions and caches their events. Its methods raise Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -142,7 +142,7 @@ class AuctionReader:
 
     @cached()
     async def sale(self, cluster_id: ClusterId, block: Block) -> Sale | None:
-        """None if the cluster has no Auction."""
+        """A cluster's Auction at a block; None if the cluster has none."""
         platform, at = self._platform, block.number
         vehicle = await offered_by(platform, cluster_id, at)
         if vehicle is None or (governance := await governance_of(vehicle, block=at)) is None:

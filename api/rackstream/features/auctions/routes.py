@@ -34,7 +34,7 @@ routes: Final = Routes(
 
 @routes.page("/cluster/{cluster_id}/auction")
 async def auction_page(request: Request, cluster_id: str) -> Response:
-    """A cluster's auction, or how one begins."""
+    """Show a cluster's auction, or explain how an auction begins."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number = reading.known(parse_id(cluster_id))

@@ -94,7 +94,7 @@ class ClusterFile:
     pay_available_only: bool | None = None
 
     def describe(self) -> Iterator[str]:
-        """Share and specification in plain lines, and what a share would earn."""
+        """Describe the share, the specification and the expected return, line by line."""
         said = {term.key: term.unit.show(int(self.spec[name])) for name, term in SPEC_TERMS.items()}
         model, region = (text_of(bytes(self.spec[name])) for name in TEXT_FIELDS)
         yield (
@@ -120,7 +120,7 @@ class ClusterFile:
         yield from self.outlook().describe()
 
     def outlook(self) -> Outlook:
-        """By the forecast. Without an offering, all shares cost as much as the hardware."""
+        """The outlook from the forecast. Without an offering, the hardware's cost is the price."""
         spec = cluster_spec([self.spec[name] for name in SPEC_FIELDS])
         if self.offering is None:
             price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares
@@ -249,7 +249,7 @@ def _spec(
     problems: Problems,
     needs_gpus: bool,
 ) -> dict[str, bytes | int]:
-    """The fields that are valid."""
+    """Parse `[spec]` and return its valid fields."""
     given = {"documentsRoot": to_hex(ZERO_DIGEST), **table}
     if root := problems.check(_documents_root, document.get("documents"), folder):
         given["documentsRoot"] = to_hex(root)
@@ -259,7 +259,7 @@ def _spec(
             problems.check(check_chips, gpus)
         given = {"gpuCount": len(gpus), **given, "gpuSetRoot": to_hex(gpus.root)}
     elif document.get("gpuManifest") is not None:
-        # The manifest's own problem is noted; these would only repeat it.
+        # The manifest's error is already recorded; errors in these fields would repeat it.
         given = {"gpuCount": 1, "gpuSetRoot": to_hex(ZERO_DIGEST), **given}
     elif "gpuSetRoot" not in given:
         given["gpuSetRoot"] = to_hex(ZERO_DIGEST)

@@ -1,4 +1,4 @@
-"""`rackstream cluster`: the verbs that need no later feature. `cli/cluster.py` adds the others."""
+"""The basic commands of `rackstream cluster`. `cli/cluster.py` adds those that span features."""
 
 from __future__ import annotations
 

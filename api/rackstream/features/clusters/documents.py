@@ -30,7 +30,7 @@ class Document:
     path: Path
     sha256: bytes
     content: bytes | None = None
-    """Set if the chain has the text itself."""
+    """The document's content, if it is stored on chain."""
 
     @classmethod
     def of(cls, cluster_id: int, name: str, content: bytes) -> Document:

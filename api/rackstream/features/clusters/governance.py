@@ -76,11 +76,11 @@ class Covenants(Contract):
     ABI = "Covenants"
 
     async def kind_of(self, target: Address, data: bytes, *, block: At = "latest") -> CallKind:
-        """Raises ContractReverted if the Vehicle never makes this call."""
+        """Classify a call. Raises ContractReverted if the Vehicle never makes it."""
         return CallKind(await self.read("kindOf", target, data, block=block))
 
     async def lender_agents(self, *, block: At = "latest") -> tuple[Address, ...] | None:
-        """The lenders who decide on costs; None before release 0.5.0, which made the promises."""
+        """The lenders' agents, who decide on costs; None before release 0.5.0."""
         try:
             return tuple(await self.read("lenderAgents", block=block))
         except ContractReverted:

@@ -80,7 +80,7 @@ def _send(url: str, gpus: GpuSet, earlier: GpuSet | None) -> httpx.Response:
 
 
 def _lacks_route(answer: httpx.Response) -> bool:
-    """Whether the reporter is of an earlier release."""
+    """Whether the answer shows that the reporter is too old to have the route."""
     is_not_found = answer.status_code == httpx.codes.NOT_FOUND
     return is_not_found and _fields(answer).get("code") != UnknownCluster.code
 

@@ -52,7 +52,7 @@ SPARE_SYMBOL: Final = "REFI"
 """The symbol of a spare facility begins with this. Nothing else on chain marks it."""
 
 _MAX_DAY: Final = 2**16 - 2
-"""The last day but one that the holding rules know: the last one locks shares before the start."""
+"""The latest day of a lock-up. The next day number is reserved for locks before the start."""
 _MAX_COUNTRY: Final = 999
 _CLASSES: Final = ("Retail", "Professional", "Institution")
 
@@ -183,8 +183,8 @@ class CharterTerms:
 
 @dataclass(frozen=True)
 class LoanLimits:
-    """The highest terms of a loan, which buyers of shares can rely on. A spare one is meant to
-    refinance the loan before it, so it adds no debt."""
+    """The upper limits of a loan's terms, which buyers of shares can rely on. A spare loan only
+    refinances the loan before it, so it adds no debt."""
 
     principal_usd6: int
     rate_bps: int
@@ -193,7 +193,7 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """The limits that allow equal parts or level payments over `periods`, but no more."""
+        """The tightest limits that allow both equal parts and level payments over `periods`."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -461,7 +461,7 @@ def _whole_shares(given: Mapping[str, Any], field: str, maximum: int) -> int:
 
 
 def _moment(given: Mapping[str, Any], field: str) -> int:
-    """The Unix second of a text, or of TOML's own dates."""
+    """Parse a text or a TOML date as a Unix second."""
     value = _value(given, field)
     try:
         return parse_utc(value.isoformat() if isinstance(value, date) else value)
@@ -471,7 +471,7 @@ def _moment(given: Mapping[str, Any], field: str) -> int:
 
 
 def _lock(given: Mapping[str, Any], field: str) -> int:
-    """The first day on which shares can be sold; a moment is rounded up."""
+    """Parse the first day on which shares can be sold. A time is rounded up to a day."""
     day = -(-_moment(given, field) // DAY) if field in given else 0
     _require(field, day * DAY, 0, _MAX_DAY * DAY, utc)
     return day
@@ -493,7 +493,7 @@ def _prospectus(given: Mapping[str, Any], folder: Path) -> bytes:
 
 
 def _require(field: str, value: int, minimum: int, maximum: int, shown: Any = str) -> None:
-    """Raise OutOfRange with all numbers as people write them."""
+    """Raise OutOfRange if the value is outside its limits, formatted with `shown`."""
     if minimum <= value <= maximum:
         return
     if shown is str:

@@ -42,7 +42,7 @@ _OWN: Final = {
     "resale": ("resale_usd6", Term("resale", "resale", DOLLARS, (0, 10**13))),
     "rent_change": ("rent_change_bps", Term("rent change", "rent change", PERCENT, (0, BPS))),
 }
-"""The assumptions that a user can type: each one's field, and its unit and limits."""
+"""The field, unit and limits of each assumption that a user can override."""
 
 _DOCUMENT: Final = re.compile(
     rb"# The issuer's forecast\n\[forecast\]\n"
@@ -50,12 +50,12 @@ _DOCUMENT: Final = re.compile(
 )
 
 _case: Final = lru_cache(maxsize=256)(Case)
-"""Visitors share the cases, and the figures that these have computed."""
+"""Caches cases, so that all visitors share their computed figures."""
 
 
 @dataclass(frozen=True)
 class Forecast:
-    """This part of all GPU-hours is sold, at this price. Sold hours draw the maximum power."""
+    """The expected price of a GPU-hour, and the share of hours sold (at maximum power)."""
 
     price_usd6: int = UNIT
     utilisation_bps: int = DEFAULT_UTILISATION_BPS
@@ -74,7 +74,7 @@ class Forecast:
 
     @classmethod
     def find(cls, data: bytes) -> Forecast | None:
-        """The only such document in a transaction's data."""
+        """Find the forecast in a transaction's data; None unless there is exactly one."""
         found = _DOCUMENT.findall(data)
         if len(found) != 1:
             return None
@@ -84,7 +84,7 @@ class Forecast:
 
 
 class Basis(StrEnum):
-    """The source of rent and utilisation."""
+    """The source of the assumed rent and hours sold."""
 
     MEASURED = "measured"
     FORECAST = "forecast"
@@ -94,8 +94,8 @@ class Basis(StrEnum):
 
 @dataclass(frozen=True)
 class Outlook:
-    """`outside_usd6` is the part of the rent that the operator has reported from outside. `notes`
-    say where the figures come from, and `warning` why they say little."""
+    """A cluster's expected return. `outside_usd6` is the rent that the operator reports from
+    outside. `notes` name the sources of the figures, and `warning` says why they are unreliable."""
 
     deal: Deal
     assumed: Assumptions
@@ -153,7 +153,7 @@ class Outlook:
 
     @property
     def return_range(self) -> str:
-        """The return a year in whole per cent, from the worst case to the best; a dash without."""
+        """Format the range of yearly returns in whole per cent; a dash if there are no cases."""
         ends = sorted({(case.return_bps + 50) // 100 for case in self.cases})
         shown = dict.fromkeys(f"{end:,}%".replace("-", "−") for end in ends[:1] + ends[-1:])
         return " to ".join(shown) or "–"
@@ -189,7 +189,7 @@ def return_of(case: Case) -> str:
 
 
 def _read(term: Term, text: str) -> int:
-    """A percentage needs no "%", and only the rent's change has a sign."""
+    """Parse a typed assumption. "%" is optional, and only the rent's change can be negative."""
     is_negative = term.key == "rent change" and text.startswith(("-", "−"))
     number = text[is_negative:]
     if term.unit is PERCENT and not number.endswith("%"):

@@ -30,7 +30,7 @@ from rackstream.types import Address
 
 
 class CertificateMismatch(Incoherent):
-    """An offered cluster needs a certificate to go live, and no other cluster takes one."""
+    """A certificate is missing for an offered cluster, or was given for another kind."""
 
 
 async def register(

@@ -31,7 +31,7 @@ async def get_clusters(
     ] = 0,
     limit: Annotated[int, Query(ge=1, le=MAX_PAGE, description="Maximum number of clusters.")] = 50,
 ) -> Response:
-    """Sorted by id. New clusters appear at the end, so that no page changes its clusters."""
+    """Clusters are sorted by id. New ones appear at the end, so earlier pages never change."""
     reading = await site_of(request).get(ChainReader).latest()
     found = await reading.clusters(after, limit)
     return answer(request, clusters_answer(reading.block, reading.cluster_count, after, found))
@@ -39,7 +39,7 @@ async def get_clusters(
 
 @routes.api("/v1/clusters/{id}", ClusterAnswer, "One cluster", 404)
 async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Income of its holders, what the GPUs did, and the specification."""
+    """Returns the holders' income, the GPUs' measured work, and the specification."""
     reading = await site_of(request).get(ChainReader).latest()
     return answer(request, cluster_answer(reading.block, await reading.cluster(cluster_id)))
 

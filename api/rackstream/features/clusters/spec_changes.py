@@ -144,7 +144,7 @@ async def prepare(
         count = {} if gpus is None else {"gpuCount": len(gpus)}
         now = await platform.now()
         earliest = await _earliest_epoch(platform, cluster_id, {**before, **count, **fields})
-        # A cluster without notice gets no margin: it may go live in the next hour.
+        # Add time for sending, unless no notice applies: the cluster may go live next hour.
         if earliest > epoch_at(now) + 1:
             earliest += epoch_at(now + SENDING_SECONDS) - epoch_at(now)
         first = Epoch(max(earliest, epoch_at(not_before + EPOCH_SECONDS - 1)))
@@ -196,10 +196,8 @@ def _replace(
 
 
 async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
-    """The first epoch from which the registry accepts the specification.
-
-    Its refusal of epoch 0 names it. Raises ContractReverted for another refusal.
-    """
+    """The first epoch from which the registry accepts the specification, found by trying epoch 0.
+    Raises ContractReverted if the registry refuses for another reason."""
     registry = platform.registry
     issuer = await registry.read("issuerOf", cluster_id)
     data = registry.encode("scheduleSpec", cluster_id, 0, spec)

@@ -1,4 +1,4 @@
-"""A commented cluster's file to start from."""
+"""Generates a commented cluster file as a starting point."""
 
 from __future__ import annotations
 

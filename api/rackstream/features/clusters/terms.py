@@ -26,7 +26,7 @@ _THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
 
 @dataclass(frozen=True)
 class Unit:
-    """`sizes` has the spellings of a unit, in lower case, with their size in the contract's unit.
+    """A unit of measure. `sizes` maps each lower-case spelling to its size in the contract's unit.
     The empty spelling allows a bare number."""
 
     sizes: Mapping[str, int | Fraction]
@@ -43,7 +43,7 @@ class Unit:
         if size is None or not number or ("$" in number and not is_money):
             raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
         if self is DOLLARS and _THOUSANDS.fullmatch(number):
-            # Elsewhere a single comma is ambiguous, but no total has tenths of a cent.
+            # A single comma is ambiguous in rates. In totals it separates thousands.
             number = number.replace(",", "")
         exact = Fraction(parse_amount(number, key), UNIT) * size
         if exact.denominator != 1:
@@ -179,7 +179,7 @@ SHORTEST_TERM: Final = Term("shortestTerm", "shortestTerm", PERIODS, (1, 120))
 
 
 def keys_of(*terms: Term) -> frozenset[str]:
-    """Both keys of each term."""
+    """The current and the older key of each term."""
     return frozenset(key for term in terms for key in (term.key, term.field))
 
 

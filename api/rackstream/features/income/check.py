@@ -56,7 +56,7 @@ def title_of(check: IncomeCheck) -> str:
 
 
 def describe_check(check: IncomeCheck) -> str:
-    """The result with its figures and its yardstick. It says what was measured, not why."""
+    """Describe the result, its figures and its benchmark, without guessing at causes."""
     if check.yardstick is None:
         return _NO_YARDSTICK
     if not check.days:

@@ -36,7 +36,8 @@ _COST_SCALE: Final = 36 * 10**9
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """Reads at the newest block, final or not, so that a command sees the one before it."""
+    """A reader of the newest block, final or not, so that a command sees earlier commands'
+    effects."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 
@@ -69,7 +70,8 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """An amount at a later second, rounded down. On a quiet chain the newest block is old."""
+    """Project an amount to a later second, rounded down. On a quiet chain the newest block is
+    old."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6

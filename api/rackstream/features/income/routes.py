@@ -86,7 +86,7 @@ async def payments_page(request: Request, address: str, before: str | None = Non
     tag="clusters",
 )
 async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Totals since the start, in the order in which the levels are paid."""
+    """Returns the totals since the start, in the order in which the levels are paid."""
     reading = await site_of(request).get(ChainReader).latest()
     cluster, tranches = await reading.waterfall(cluster_id)
     return answer(request, waterfall_answer(reading.block, cluster, tranches))
@@ -94,7 +94,7 @@ async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response
 
 @routes.api("/v1/portfolio/{address}", PortfolioAnswer, "What an address holds and earns", 400)
 async def get_portfolio(request: Request, address: AddressPath) -> Response:
-    """An address without shares has no holdings."""
+    """For an address without shares, the list of holdings is empty."""
     owner = parse_address(address, "address")
     reading = await site_of(request).get(ChainReader).latest()
     page = portfolio_page(owner, await reading.holdings(owner), reading.block.time)
@@ -136,7 +136,7 @@ async def get_payments(
         bool, Query(description="Also list sales of shares, as the page does.")
     ] = False,
 ) -> Response:
-    """Newest first. New payments appear before the first page."""
+    """Payments are sorted newest first. New ones appear before the first page."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     before = EventPosition(position.number + 1, 0) if after is None else EventPosition.parse(after)
@@ -160,7 +160,7 @@ async def get_income(
         date | None, Query(description="The last of them. Default: the present one.")
     ] = None,
 ) -> Response:
-    """Days are those of UTC. The present day's income is that until the block."""
+    """Days are in UTC. Today's income is counted up to the answer's block."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))
     position = await queries.position()
     _check_day(last, position.time)

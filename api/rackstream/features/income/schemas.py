@@ -59,7 +59,7 @@ class ReserveLevel(Model):
 
 
 class HoldersLevel(Model):
-    """The rest."""
+    """The remaining income, which goes to the holders."""
 
     assigned_usd6: BigInteger
     streamed_usd6: BigInteger = Field(description="Of that, passed on to the share's stream.")

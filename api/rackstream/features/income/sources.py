@@ -53,10 +53,8 @@ class Payers:
 
 
 class PayerReader:
-    """Reads each payment once. A result may be `max_age_seconds` old; it names its block.
-
-    `finds_payers` is that of `RevenueAuditor`.
-    """
+    """Reads and caches a cluster's payments. A result may be `max_age_seconds` old, and names its
+    block. `finds_payers` is passed to `RevenueAuditor`."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
@@ -67,14 +65,14 @@ class PayerReader:
         self._history: dict[ClusterId, _History] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
-        """Raises UnknownCluster, Unavailable or ChainError."""
+        """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
         known, now = reading.known(cluster_id), time.monotonic()
         self._recent = {key: kept for key, kept in self._recent.items() if kept[0] > now}
         _, recent = self._recent.setdefault(known, (now + self._max_age_seconds, reading))
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
-        """As `read`. A server does not wait for a long first reading, and gets None meanwhile."""
+        """Read a cluster's payers. A server gets None instead of waiting for a slow first read."""
         payers = self.read(reading, cluster_id)
         return await (in_time("payers", payers) if self._max_age_seconds else payers)
 

@@ -27,7 +27,7 @@ BILLING_UNKNOWN: Final = (
 def clusters_table(
     rows: Sequence[tuple[ClusterPage, Sequence[str], tuple[str, str]]], now: int
 ) -> Table:
-    """Each row has a cluster, the marks of its notices, and its price and return."""
+    """Tabulate clusters, each with the marks of its notices, its price and its return."""
     table = table_of("Clusters", "id", "share", "GPUs", "status")
     numbers(table, "shares\nissued", "streaming\na day", "uptime", "price", "return\na year")
     for page, marks, prices in rows:
@@ -230,12 +230,12 @@ def _shares_held(row: HoldingRow) -> str:
 
 
 def _text(text: str) -> str:
-    """A stranger's text, which must control neither rich nor the terminal."""
+    """Escape untrusted text, so that it controls neither rich nor the terminal."""
     return escape("".join(char if char.isprintable() else "�" for char in text))
 
 
 def _age(seconds: int) -> str:
-    """Rounded down to hours, or to days, once it is that long."""
+    """Format an age, rounded down to hours or days if it is that long."""
     unit = next((unit for unit in (86_400, 3_600) if seconds >= 2 * unit), None)
     return f"{seconds:,} s" if unit is None else duration(seconds // unit * unit)
 

@@ -11,7 +11,7 @@ from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import ClusterId
 
 LOOKBACK: Final = Span(100_000, 1)
-"""Searched for a cluster's last distribution after a start: more than a day."""
+"""The blocks searched at start-up for a cluster's last distribution: more than a day."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ class DistributionTasks(TaskFinder):
             last = await anext(events, None)
         except EventsUnavailable:
             if cluster_id in self._distributions:
-                # It is newer than the last poll.
+                # The distribution happened after the last poll.
                 return newest.time
             last = None
         return (await client.block(first if last is None else last.log.block_number)).time

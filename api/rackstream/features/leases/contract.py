@@ -1,4 +1,4 @@
-"""The typed wrapper of the Leases contract, as in `contracts.py`."""
+"""The typed wrapper of the Leases contract."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ def terms_lines(offer: LeaseOffer) -> Iterator[str]:
 
 
 def describe_cost(lease: GpuLease, now: Epoch) -> str:
-    """A lease in a portfolio."""
+    """Describe a lease for a portfolio."""
     return (
         f"Lease {lease.lease_id} of {counted(lease.gpus, 'GPU')} in cluster {lease.cluster_id},"
         f" {lease.phase_in(now)}: {price(lease.paid_usd6)} paid, {price(lease.refunded_usd6)}"

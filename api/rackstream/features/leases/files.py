@@ -10,7 +10,7 @@ from rackstream.errors import Malformed
 
 
 def read_ssh_key(path: Path) -> SshKey:
-    """The public key in a file, also as Windows saves it. Raises InvalidInput."""
+    """Read a public key from a file, including one saved on Windows. Raises InvalidInput."""
     try:
         with path.open("rb") as file:
             text = file.read(4 * MAX_KEY_BYTES)

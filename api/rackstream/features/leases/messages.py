@@ -12,16 +12,16 @@ from rackstream.types import EPOCH_SECONDS
 
 
 class LeaseRefused(InvalidInput):
-    """The transaction was not sent."""
+    """A lease transaction would fail, so it was not sent."""
 
 
 def hour_text(epoch: int) -> str:
-    """The start of an hour."""
+    """Format the start of an hour."""
     return utc(epoch * EPOCH_SECONDS)
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """A lessee's Rented, KeySet or Ended in words."""
+    """Describe a Rented, KeySet or Ended event to the lessee."""
     fields = event.fields
     lease = f"Lease {fields['leaseId']}"
     if event.name == "Rented":

@@ -129,7 +129,7 @@ async def get_end_lease(request: Request, lease: str) -> Response:
 async def get_held_leases(
     request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
 ) -> Response:
-    """Newest first."""
+    """Leases are sorted newest first."""
     holder = parse_address(address, "address")
     block = (await site_of(request).get(ChainReader).latest()).block
     held = await site_of(request).get(LeaseCache).leases_of(block, holder)

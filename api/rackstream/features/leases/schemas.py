@@ -25,7 +25,7 @@ from rackstream.types import EPOCH_SECONDS
 
 
 class ListedLease(Model):
-    """`paidUsd6` = `heldUsd6` + `earnedUsd6` + `refundedUsd6`."""
+    """A lease. `paidUsd6` = `heldUsd6` + `earnedUsd6` + `refundedUsd6`."""
 
     lease_id: int
     cluster_id: int

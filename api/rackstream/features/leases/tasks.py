@@ -31,7 +31,7 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""Hours of this age are settled, however small their rent: halfway to being overdue."""
+"""Hours of this age are settled however small their rent. They are overdue at twice this age."""
 
 PARALLEL_LEASES: Final = 8
 
@@ -39,7 +39,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class LeaseTasks(TaskFinder):
-    """A search takes as long as the reporters do, so it has a loop of its own."""
+    """Settles leases. The search waits for reporters, so it runs in a loop of its own."""
 
     SEARCH_SECONDS = 0
     LOOP = "leases"
@@ -105,7 +105,7 @@ class LeaseTasks(TaskFinder):
                     return await self._settlement(lease, until, reporters)
                 except NoStatement as failure:
                     warnings.append(failure.message)
-            # Without asking reporters, a keeper must not give up a lessee's refund.
+            # Settling without a statement forfeits refunds, so reporters must be asked first.
             return await self._overdue(lease) if is_old and self._reporter_urls else None
 
         return [task for task in await map_concurrently(task_of, leases, PARALLEL_LEASES) if task]
@@ -147,5 +147,6 @@ class LeaseTasks(TaskFinder):
             yield self._task(purpose, step, due_usd6)
 
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
-        """Small amounts can wait, so that many tiny leases cannot use up the budget."""
+        """Create a task. Small amounts have low priority, so tiny leases cannot drain the
+        budget."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)

@@ -43,7 +43,7 @@ class LoanState:
 
 
 class LendingLimit(IntEnum):
-    """ILendingVault.LendingLimit: what keeps the amount that can be lent from being larger."""
+    """ILendingVault.LendingLimit: the rule that limits the amount that can be lent."""
 
     CLOSED = 0
     INFLOW_PAUSED = 1
@@ -82,7 +82,7 @@ class Facility(Contract):
         return bool(await self.read("isInDefault", block=block))
 
     async def service_due_usd6(self, second: int, *, block: At = "latest") -> int:
-        """All that has fallen due until a Unix second, paid or not."""
+        """The total debt service due by a Unix second, paid or not."""
         return int(await self.read("serviceDueUsd6", second, block=block))
 
     async def lendable(self, *, block: At = "latest") -> tuple[int, LendingLimit]:

@@ -53,7 +53,7 @@ routes: Final = Routes(
 
 @routes.page("/cluster/{cluster_id}/loans")
 async def loans_page(request: Request, cluster_id: str) -> Response:
-    """A cluster's loans, and what waits for whose consent."""
+    """Show a cluster's loans, and the calls that wait for consent."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, now = parse_id(cluster_id), reading.block.time
@@ -135,7 +135,7 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
 
 @routes.api("/v1/clusters/{id}/loans", LoansAnswer, "A cluster's loans", 404)
 async def get_loans(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Debt, schedule, loan to value, debt service coverage, and what waits for consents."""
+    """Returns debt, schedule, loan to value, debt service coverage, and pending calls."""
     cache = site_of(request).get(LoanCache)
     reading = await site_of(request).get(ChainReader).latest()
     loans = await cache.loans(reading, cluster_id)

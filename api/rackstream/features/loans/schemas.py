@@ -87,7 +87,7 @@ class CallTerm(Model):
 
 
 class WaitingCall(Model):
-    """Something that the offices have agreed to and nobody has done yet."""
+    """A call that offices have agreed to, and that is not executed yet."""
 
     id: Hash
     title: str = Field(description="What it does, in words.")
@@ -102,7 +102,7 @@ class WaitingCall(Model):
 
 
 class LoansAnswer(Model):
-    """A cluster without a Vehicle has no loans of this kind; `/waterfall` lists all lenders."""
+    """A cluster's loans; empty without a Vehicle. `/waterfall` lists all lenders."""
 
     block: AnswerBlock
     cluster_id: int
@@ -125,7 +125,7 @@ def loans_answer(
     reading: LoansReading | None,
     calls: Sequence[PendingCall],
 ) -> LoansAnswer:
-    """`reading` is None for a cluster without a Vehicle."""
+    """Build the answer. `reading` is None for a cluster without a Vehicle."""
     coverage = None if reading is None else reading.coverage
     return LoansAnswer(
         block=answer_block(block),

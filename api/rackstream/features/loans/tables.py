@@ -28,7 +28,7 @@ _RATIOS: Final = (
 
 
 def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -> Table | str:
-    """`failures` has the reason for each cluster that cannot be read."""
+    """Tabulate all loans. `failures` has the reason for each cluster that cannot be read."""
     table = table_of("Loans", "cluster", "rank", "loan", "state")
     numbers(table, "interest a year", "lent", "owed", "days behind")
     for reading in readings:

@@ -1,1 +1,1 @@
-"""What investors must know about a cluster or their wallet, and by when."""
+"""Notices that tell investors about risks and deadlines of a cluster or their wallet."""

@@ -13,18 +13,18 @@ from rackstream.features.notices.notice import Kind, Notice, Weight
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""The times before a deadline at which a calendar reminds. Two days suit a delegation's three."""
+"""Reminder times before a deadline. Two days fits the three days that a delegation allows."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
-"""The seconds after the start of an alert or a warning at which a calendar reminds. It rings only
-if it has fetched the notice by then, and some calendars fetch once a day or a week."""
+"""Reminder times, in seconds after an alert or a warning starts. A calendar only reminds of notices
+that it has fetched, and some calendars fetch once a day or a week."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
-"""These stay on their own day. Other notices without a deadline move along with today."""
+"""These notices keep their date. Others without a deadline are always dated today."""
 
 _ENTRIES_KEPT: Final = 100_000
 _served_at: Final[dict[UUID, int]] = {}
-"""When this process first served each entry whose start the chain does not say."""
+"""The time at which this process first served each entry that has no start time on chain."""
 
 _LINE_OCTETS: Final = 75
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,", "\n": "\\n"})
@@ -120,7 +120,7 @@ def _time(second: int) -> datetime:
 
 
 def _folded(line: str) -> bytes:
-    """A content line, continued after 75 octets, but never within a character."""
+    """Fold a content line after 75 octets, but never within a character."""
     parts = [b""]
     for octets in map(str.encode, line):
         if len(parts[-1]) + len(octets) > _LINE_OCTETS:

@@ -1,4 +1,4 @@
-"""Finds the yardstick for a cluster's income, and checks the income against it."""
+"""Finds a benchmark for a cluster's income, and checks the income against it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from rackstream.kit.caches import cached
 
 
 class IncomeChecker:
-    """Raises Unavailable or ChainError."""
+    """Checks a cluster's income against its GPUs' work. Raises Unavailable or ChainError."""
 
     def __init__(self, offerings: OfferingCache, leases: LeaseCache) -> None:
         self._offerings, self._leases = offerings, leases
@@ -28,7 +28,7 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """The forecast's rent falls as in the outlook's worst case."""
+        """The forecast's rent as a benchmark, falling as in the outlook's worst case."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None
@@ -39,7 +39,7 @@ class IncomeChecker:
         return Yardstick(Basis.FORECAST, sheet.forecast.price_usd6, since, min(RENT_CHANGES_BPS))
 
     async def _index(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """Leases that the cluster's own people have offered or rented are left out."""
+        """The lease price index as a benchmark, without leases of the cluster's related parties."""
         block = payers.reading.block
         book = await self._leases.leases(block)
         own = {

@@ -1,4 +1,4 @@
-"""Turns readings of a cluster into notices. It reads nothing."""
+"""Turns readings of a cluster into notices. No I/O."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
 """The fields of a specification whose rise leaves less for holders, with their format."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
-"""The first kind says nothing new beside the second."""
+"""A notice of the first kind is dropped if there is one of the second kind."""
 
 
 def _see(cluster_id: int, label: str, page: str, command: str) -> Action:
@@ -85,7 +85,7 @@ def of_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notic
 
 
 def of_outage(cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]) -> Iterator[Notice]:
-    """The newest final hours, for as long as less than half of the GPU time was available."""
+    """A notice if less than half of the GPU time was available in the newest final hours."""
 
     def is_down(epoch: Epoch) -> bool:
         return 2 * measured[epoch].available_gpu_seconds < measured[epoch].contracted_gpu_seconds
@@ -103,7 +103,7 @@ def of_outage(cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]) -
 
 
 def of_offices(cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]) -> Iterator[Notice]:
-    """An offered cluster, which has a sponsor, starts with an operator."""
+    """A notice if an offered cluster has lost its operator. It always starts with one."""
     if "sponsor" in offices and not offices["operator"]:
         text = (
             "The operator was dismissed, and has no successor: income can stop until holders vote"
@@ -119,7 +119,7 @@ def _end(cluster: ClusterReading) -> int | None:
 
 
 def of_scheduled_spec(cluster: ClusterReading, values: Sequence[Any], at: int) -> Iterator[Notice]:
-    """A specification that takes effect at the second `at`, if it raises costs."""
+    """A notice if the specification that takes effect at the second `at` raises costs."""
     spec = cluster_spec(values)
     rises = [
         f"{name} rises from {written(before)} to {written(after)}"
@@ -150,7 +150,7 @@ def of_offering(offering: OfferingReading) -> Iterator[Notice]:
 
 
 def of_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iterator[Notice]:
-    """`at` is the second from which the registrar has announced to replace the issuer."""
+    """A notice if the registrar has replaced the Vehicle, or can do so from the second `at`."""
     if is_replaced or at:
         verb = f"can replace, from {utc(at)} on," if at else "has replaced"
         text = (
@@ -200,7 +200,7 @@ def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
 def of_calls(
     cluster_id: ClusterId, calls: Iterable[PendingCall], debts: Mapping[Address, int], now: int
 ) -> Iterator[Notice]:
-    """The calls that need no further consent. `debts` has the debt of each loan."""
+    """Notices of calls that need no further consent. `debts` has the debt of each loan."""
     action = _see(cluster_id, "See the change", "/loans#consents", "consent list")
     for call in calls:
         if call.ready_at is not None:

@@ -57,8 +57,8 @@ class Kind(StrEnum):
 
 
 class Action(NamedTuple):
-    """The next step: a link's label, the path of its page, and the same as a command.
-    With the name of a `wallet_route`, pages show a button instead of the link."""
+    """The reader's next step: a link's label and path, and the equivalent command. If
+    `wallet_route` is set, pages show a button instead of the link."""
 
     label: str
     path: str
@@ -92,7 +92,7 @@ class Notice:
 
     @property
     def id(self) -> str:
-        """It stays the same for as long as the notice stands."""
+        """An id that stays the same for as long as the notice applies."""
         return f"{self.cluster_id or 0}-{self.code}-{self.key}".removesuffix("-")
 
     @property
@@ -101,7 +101,7 @@ class Notice:
 
     @property
     def term(self) -> str:
-        """The notice in a confirmation. A page has each "Warning" acknowledged."""
+        """The notice as a line of a confirmation. Pages make users acknowledge each "Warning"."""
         return f"{'Warning' if self.weight else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:
@@ -109,7 +109,7 @@ class Notice:
 
 
 def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
-    """The heaviest first, then by deadline."""
+    """Sort notices by severity, the highest first, then by deadline."""
     return sorted(notices, key=lambda notice: (-notice.weight, notice.deadline or LAST_DATE))
 
 

@@ -32,7 +32,7 @@ class Standing(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Protection:
-    """One answer. `title` has a few words and no full stop."""
+    """The answer to one of the questions. `title` has a few words and no full stop."""
 
     topic: Topic
     standing: Standing
@@ -84,7 +84,7 @@ def of_unbuilt(offering: OfferingReading | None) -> Protection:
 
 
 def of_income(check: IncomeCheck | None) -> Protection:
-    """`check` is None while the payments are being read."""
+    """The answer about a live cluster's income. `check` is None while payments are being read."""
     if check and check.result is Result.MATCHES:
         text = "It is near what the GPUs’ work is worth."
         return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
@@ -115,7 +115,7 @@ def of_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> 
 def of_exit(
     offering: OfferingReading | None, party: Party, lock_ups: Sequence[int], *, awaits_gpus: bool
 ) -> Protection:
-    """`lock_ups` has the Unix second until which each locked class of investor cannot sell."""
+    """The answer about getting out. `lock_ups` has the Unix second at which each lock-up ends."""
     if party == "lenders":
         title, text = "No early withdrawal", "Income repays you over the loan’s whole term."
     elif lock_ups:

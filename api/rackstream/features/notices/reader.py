@@ -40,7 +40,7 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
-"""For how long a draw on the reserve or a refunded offering stays a notice."""
+"""The time for which a draw on the reserve or a refunded offering stays a notice."""
 
 _PARALLEL: Final = 16
 
@@ -72,13 +72,13 @@ class NoticeReader:
     async def of_clusters(
         self, reading: BlockReader, cluster_ids: Iterable[int]
     ) -> dict[int, list[Notice]]:
-        """As `of_cluster`, by cluster."""
+        """The notices of several clusters, by cluster id."""
         ids = sorted(set(cluster_ids))
         found = await map_concurrently(lambda one: self.of_cluster(reading, one), ids, _PARALLEL)
         return dict(zip(ids, found, strict=True))
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
-        """The notices, and the protections of a `party`, at the newest block, for a review."""
+        """The lines for a review: current notices and, for a `party`, its protections."""
         reading, terms = await newest_block(self._platform), list[str]()
         for cluster_id, notices in (await self.of_clusters(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
@@ -91,7 +91,7 @@ class NoticeReader:
     async def protections(
         self, reading: BlockReader, cluster_id: int, party: Party = "holders"
     ) -> list[Protection]:
-        """The missing ones come first. A cluster that has ended, or has no shares, has none."""
+        """A cluster's protections, missing ones first; empty if it has ended or has no shares."""
         (cluster, tranches), offering = await asyncio.gather(
             reading.waterfall(cluster_id), self.offerings.offering(reading, cluster_id)
         )
@@ -147,7 +147,7 @@ class NoticeReader:
         return by_urgency(messages.without_superseded(notices))
 
     async def sale(self, block: Block, cluster_id: ClusterId) -> Sale | None:
-        """None if the cluster has no Auction that can be read."""
+        """The cluster's Auction; None if it has none, or it cannot be read."""
         if await self.offerings.at(block, cluster_id) is None:
             return None
         return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
@@ -228,5 +228,5 @@ class NoticeReader:
 async def read_terms(
     platform: Platform, cluster_ids: Iterable[int], party: Party | None = None
 ) -> list[str]:
-    """`NoticeReader.terms` for a command."""
+    """Read the notices and protections that a command shows in its review."""
     return await NoticeReader(platform).terms(cluster_ids, party)

@@ -27,7 +27,7 @@ routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
 @routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "What its investors must know", 404)
 async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Response:
-    """Show them to anybody who is about to put money into the cluster."""
+    """Show these notices to anybody who is about to invest in the cluster."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     notices = await site.get(NoticeReader).of_cluster(reading, cluster_id)

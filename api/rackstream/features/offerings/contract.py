@@ -95,7 +95,7 @@ class Financing:
 
 
 class Office(IntEnum):
-    """IVehicle.Office: who has a say in a cluster."""
+    """IVehicle.Office: the roles that decide on a cluster's changes."""
 
     SPONSOR = 0
     TRUSTEE = 1
@@ -106,7 +106,7 @@ class Office(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Consent:
-    """IVehicle.Consent: what an office said of a call. All zero if nothing that counts."""
+    """IVehicle.Consent: an office's answer to a call. All zero if it has no valid answer."""
 
     account: Address
     given_at: int
@@ -114,7 +114,7 @@ class Consent:
 
     @property
     def lapses_at(self) -> int:
-        """After Vehicle.CONSENT_SECONDS, it counts as silence."""
+        """The Unix second at which the answer expires (Vehicle.CONSENT_SECONDS)."""
         return self.given_at + 120 * SECONDS_A_DAY
 
 

@@ -200,7 +200,7 @@ async def finalize(
             return Plan.of(creation, terms=terms, later=later)
         facilities.append(facility)
     constitution = vehicle.step("constitute", cluster_id, facilities, *structs, text=text)
-    # The contract ignores data after its arguments, and the chain keeps it.
+    # Append the forecast to publish it: the contract ignores data after its arguments.
     constitution = replace(constitution, data=constitution.data + cluster.forecast.document)
     return Plan.of(*preparation, constitution, terms=terms)
 
@@ -208,7 +208,7 @@ async def finalize(
 async def find_offered(
     platform: Platform, cluster: ClusterFile, sponsor: Address | None = None
 ) -> Offered | None:
-    """The file's cluster, unless its offering has failed. Without `sponsor`, anybody's.
+    """Find the file's cluster, unless its offering has failed. Without `sponsor`, any matches.
 
     Until serial numbers are known, equal racks have the same specification but different names.
     """

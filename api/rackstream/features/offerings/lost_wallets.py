@@ -1,4 +1,4 @@
-"""Keeps money from a wallet that was recovered in another cluster.
+"""Prevents payments to a lost wallet that was recovered in another cluster.
 
 Such a wallet is blocked everywhere, and a thief may hold its key. Unless it is frozen in the paying
 cluster, it still gets income. Older releases also pay it sale proceeds, refunds and repayments.
@@ -15,13 +15,13 @@ from rackstream.types import Address
 
 
 def refunds_lost_wallets(platform: Platform) -> bool:
-    """Whether the deployment's Offering has this fault. The oldest records name no release."""
+    """Whether this Offering refunds lost wallets. The oldest records name no release."""
     record = platform.deployment.find(Offering.ABI)
     return record is not None and record.release in (None, "0.2.0", "0.3.0")
 
 
 def pays_lost_wallets(platform: Platform) -> bool:
-    """Whether the deployment's CapitalProceeds has this fault."""
+    """Whether this deployment's CapitalProceeds pays lost wallets."""
     record = platform.deployment.find("CapitalProceeds")
     return record is not None and record.release in (None, *OLDER_RELEASES)
 

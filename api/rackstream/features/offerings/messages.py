@@ -32,7 +32,7 @@ STATE_WORDS: Final = {
 
 
 def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int) -> str:
-    """The holding rule that refuses `investor` with `wanted` whole shares, and what would pass."""
+    """Explain which holding rule refuses `wanted` whole shares, and how many would pass."""
     if refusal is HoldingRefusal.RECEIVER_NOT_ATTESTED:
         return (
             f"{investor} is not admitted as an investor, or its admission has ended. {HOW_TO_APPLY}"

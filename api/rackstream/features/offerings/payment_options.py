@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def payment_options(verb: str) -> Callable[[Function], Function]:
-    """Both options; `verb` says what happens to the dollars."""
+    """Add both options. `verb` says what happens to the dollars."""
     amount = click.option("--amount", type=SixDecimals(), help=f"Dollars to {verb} now.")
     total = click.option(
         "--total",
@@ -44,9 +44,9 @@ class WantedPayment:
             raise click.UsageError("the amount is 0, must be at least 0.000001")
 
     def rest(self, run: Run, paid_usd6: int, done: str) -> int:
-        """The amount to send now; prints what the account has paid before.
+        """Print what the account has paid before, and return the amount to send now.
 
-        `done` words that, such as "lent {} to this loan".
+        `done` is the wording for the earlier payments, such as "lent {} to this loan".
         """
         from rackstream.formatting import price
 

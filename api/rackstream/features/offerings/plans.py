@@ -24,13 +24,13 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, counted, price, utc
 from rackstream.types import Address, ClusterId, Epoch
 
 MAX_ALLOTMENTS: Final = 100
-"""Investors in one transaction: about 70,000 gas each."""
+"""The maximum number of investors in one allotment. Each takes about 70,000 gas."""
 
 _PARALLEL_CALLS: Final = 16
 
 
 def offering_of(platform: Platform, cluster_id: int) -> Offering:
-    """Raises UnknownCluster if the deployment has no Offering."""
+    """The deployment's Offering. Raises UnknownCluster if there is none."""
     offering = platform.find(Offering)
     if offering is None:
         raise UnknownCluster(cluster_id)
@@ -68,7 +68,7 @@ async def subscribe(
         if revert.name == "Offering_SharesOutOfRange":
             left = int(str(revert.arguments["limit"]))
             await _require_within_holding(platform, cluster_id, investor, before + shares, left)
-        # The stablecoin refuses too while the approval is missing.
+        # Ignore the stablecoin's refusal: the approval has not been sent yet.
         if revert.name.startswith("Offering_"):
             raise
     if (held := await platform.stablecoin.balance_of(sender)) < cost:
@@ -111,7 +111,7 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """The contract names the shares that are `left`, even if one investor may hold fewer."""
+    """Check the limit per investor, which the contract's count of shares `left` ignores."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -247,7 +247,7 @@ async def pay_supplier(
     """Pay the payee what is due. Raises Conflict while the payee is being replaced."""
     await _paying_vehicle(platform, cluster_id, pay_old_payee)
     found = await read_offering(platform, cluster_id)
-    # A term, so that the signer is asked again after the acceptance test has set the amount.
+    # The amount is a term, so that the signer confirms it after the acceptance test.
     due = f"{price(found.releasable_usd6)} are due to {found.terms.payee}."
     step = platform.get(Offering).step("release", cluster_id, text="Pay that from the escrow.")
     return Plan.of(step, terms=[due])

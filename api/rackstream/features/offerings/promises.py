@@ -29,7 +29,7 @@ class Promises(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """`without` is the risk in release 0.4.0. `older` is that in earlier ones, if it differs."""
+    """One promise. `without` is the risk in release 0.4.0, `older` a different risk before that."""
 
     parties: str
     title: str
@@ -161,7 +161,7 @@ SAFEGUARDS: Final = (
         " this cluster’s offices recover it.",
     ),
 )
-"""They keep anybody from getting around the promises. `without` is the risk before 0.6.0."""
+"""Safeguards against bypassing the promises. `without` is the risk before release 0.6.0."""
 
 _FALSE_RECOVERY: Final = (
     "Transfer agent and trustee can freeze your wallet for good, and with the platform’s admin or"
@@ -225,7 +225,7 @@ class Figures:
 
 
 def promises_of(release: str | None, figures: Figures) -> Promises:
-    """`release` is that of the Vehicle; None if its code belongs to none."""
+    """The promises of a Vehicle's `release`, which is None if its code matches no release."""
     if release is None:
         return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
     terms = []
@@ -246,7 +246,7 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
 
 
 def _risk_of(number: int, release: str, figures: Figures) -> str:
-    """What can happen instead of a promise; empty if the cluster keeps it."""
+    """The risk in place of a promise; empty if the cluster keeps the promise."""
     promise = PROMISES[number - 1]
     if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
         is_oldest = release in OLDER_RELEASES[:-1]

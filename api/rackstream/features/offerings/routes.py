@@ -49,7 +49,7 @@ routes: Final = Routes(pathlib.Path(__file__).parent, "offerings")
 
 @routes.page("/offerings")
 async def offerings_page(request: Request, before: str = "") -> Response:
-    """The newest offerings, and the way to the others."""
+    """Show the newest offerings, with a link to older ones."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
     last = parse_id(before) if before else reading.cluster_count + 1
@@ -101,7 +101,7 @@ async def get_offerings(
         int, Query(ge=1, le=MAX_PAGE, description="Maximum number of offerings.")
     ] = 50,
 ) -> Response:
-    """Sorted by cluster. A deployment that sells no shares this way has none."""
+    """Offerings are sorted by cluster id. The list is empty if the deployment has no Offering."""
     cache = site_of(request).get(OfferingCache)
     reading = await site_of(request).get(ChainReader).latest()
     offered = await cache.offered(reading)
@@ -114,7 +114,7 @@ async def get_offerings(
 
 @routes.api("/v1/offerings/{clusterId}", OfferingAnswer, "One offering", 404)
 async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> Response:
-    """Terms, subscriptions, escrow, and how much of the hardware is accepted."""
+    """Returns the terms, subscriptions, escrow, and how much of the hardware is accepted."""
     cache = site_of(request).get(OfferingCache)
     reading = await site_of(request).get(ChainReader).latest()
     found = await cache.offering(reading, cluster_id)

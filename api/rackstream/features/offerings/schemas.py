@@ -17,9 +17,8 @@ State = Literal["open", "allotting", "sold", "settled", "failed"]
 
 
 class ListedOffering(Model):
-    """Shares are whole ones. `escrowUsd6` = subscribed shares × `priceUsd6` − `refundedUsd6` −
-    `releasedUsd6` + `returnedUsd6`.
-    """
+    """An offering, in whole shares. `escrowUsd6` = subscribed shares × `priceUsd6` − `refundedUsd6`
+    − `releasedUsd6` + `returnedUsd6`."""
 
     cluster_id: int
     state: State

@@ -49,7 +49,7 @@ from rackstream.types import Address, ClusterId, Epoch
 _log = structlog.get_logger(__name__)
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
-"""A passed test allows lending for twice as long; then the hardware is tested again."""
+"""The hardware is tested again after this time. A passed test allows lending twice as long."""
 
 _PARALLEL_CALLS: Final = 16
 
@@ -70,13 +70,13 @@ async def for_each_offering(
                 continue
             tasks += await find(cluster_id, vehicle)
         except ChainError as error:
-            # A cluster's Vehicle is its sponsor's: it must not stop the others' income.
+            # One sponsor's broken Vehicle must not stop the other clusters' income.
             _log.warning("offering not read", cluster=cluster_id, reason=error.message)
     return tasks
 
 
 class OfferingTasks(TaskFinder):
-    """A search plans the refunds, and finds the investors who wait for shares."""
+    """Allots shares, tests and pays for hardware, and refunds investors."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
@@ -152,7 +152,7 @@ class OfferingTasks(TaskFinder):
         return [_task(f"record-delivery/{vehicle.address}/{state:d}/{totals.accepted_gpus}", step)]
 
     async def _allotments(self, cluster_id: ClusterId, now: int) -> list[Task]:
-        """The holding rules may refuse an investor today and admit them tomorrow."""
+        """Tasks that allot shares. The holding rules may admit an investor they refused before."""
         # Another keeper may have made the allotment since the search.
         waiting = await plans.without_shares(
             self._offering, cluster_id, self._waiting.get(cluster_id, [])
@@ -179,7 +179,7 @@ class OfferingTasks(TaskFinder):
     async def _is_test_wanted(
         self, state: OfferingState, totals: OfferingTotals, vehicle: Vehicle, now: int
     ) -> bool:
-        """Whether a passed test lets money flow: from the escrow, or from lenders."""
+        """Whether passing a test would release money from the escrow or from lenders."""
         if state is OfferingState.SOLD and totals.accepted_gpus < totals.planned_gpus:
             return True
         for address in await vehicle.facilities():
@@ -282,7 +282,7 @@ def _task(purpose: str, step: Step) -> Task:
 
 
 def _can_refund(state: OfferingState, totals: OfferingTotals) -> bool:
-    """Whether there can be a refund at all, so that the investors need not be asked."""
+    """Whether any refund is possible. If not, the subscriptions need not be read."""
     is_unissued = totals.subscribed_shares > totals.issued_shares
     return state in (OfferingState.SETTLED, OfferingState.FAILED) or (
         state is OfferingState.SOLD and is_unissued

@@ -218,6 +218,6 @@ class TermSheet:
 
 
 def describe_class(attestation: Attestation) -> str:
-    """Such as "a retail investor"."""
+    """Name an investor's class, such as "a retail investor"."""
     name = _CLASSES[attestation.investor_class - 1]
     return f"{'an' if name == 'institutional' else 'a'} {name} investor"

@@ -1,1 +1,1 @@
-"""What a cluster's shares will return, and who pays the cluster."""
+"""The expected return of a cluster's shares, and the sources of its income."""

@@ -56,7 +56,7 @@ def _show_file(path: Path, is_json: bool, typed: dict[str, object]) -> None:
 
 
 class _OutlookVerb(Verb):
-    """With `--file`, it connects to no chain."""
+    """The outlook command, which connects to no chain if `--file` is given."""
 
     def invoke(self, ctx: click.Context) -> None:
         from rackstream.kit.cli.failures import reported

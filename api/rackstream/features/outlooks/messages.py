@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
-    """By its name, each figure of all cases."""
+    """One row for each figure: its name, and its value in each case."""
 
     def month(number: int | None, otherwise: str) -> str:
         return f"month {number}" if number else otherwise

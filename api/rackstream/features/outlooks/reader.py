@@ -58,18 +58,18 @@ class Prospects:
 
 
 class OutlookReader:
-    """Shares the readers of `notices`. Raises UnknownCluster, Unavailable or ChainError."""
+    """Reads outlooks with the readers of `notices`. Raises UnknownCluster or a chain's errors."""
 
     def __init__(self, notices: NoticeReader, trades: TradeCache, leases: LeaseCache) -> None:
         self._notices, self._trades, self._leases = notices, trades, leases
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Prospects:
-        """The result is as old as `PayerReader` allows."""
+        """Read a cluster's prospects. They can be as old as `PayerReader` allows."""
         payers = await self._notices.payers.read(reading, cluster_id)
         return await self._read(payers, cluster_id)
 
     async def find(self, reading: BlockReader, cluster_id: ClusterId) -> Prospects | None:
-        """For a page: None while the payments are being read, or if a contract is broken."""
+        """Read prospects for a page; None while payments are loading or a contract is broken."""
         payers = await self._notices.payers.find(reading, cluster_id)
         return await unless_broken(self._read(payers, cluster_id), cluster_id) if payers else None
 
@@ -131,7 +131,7 @@ class OutlookReader:
 async def read_prospects(
     platform: Platform, reading: BlockReader, payers: PayerReader, cluster_id: int
 ) -> Prospects:
-    """For a command."""
+    """Read a cluster's prospects for a command."""
     notices = NoticeReader(platform, payers)
     reader = OutlookReader(notices, TradeCache(platform), notices.leases)
     return await reader.read(reading, cluster_id)
@@ -165,7 +165,8 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
     step = max(cluster.spec.price_paid_usd6 // BPS, 1)
 
     def rounded_up(usd6: int) -> int:
-        """Debts grow by the second. In steps, they let many blocks share the computed cases."""
+        """Round a debt up to a step. Debts grow every second, and exact ones would defeat the
+        cache."""
         return usd6 + -usd6 % step
 
     return replace(
@@ -202,7 +203,7 @@ def _outlook(
 
 
 def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
-    """Rent × utilisation gives the measured income, and the utilisation the measured energy."""
+    """The outlook that reproduces the measured income and energy, with busy hours as hours sold."""
     # Leases also pay for GPUs that stand idle.
     busy_bps = income.busy_gpu_seconds * BPS // (income.contracted_gpu_seconds or 1) or BPS
     sold = income.hours * deal.terms.gpu_count * busy_bps

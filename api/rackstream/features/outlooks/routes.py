@@ -49,7 +49,8 @@ routes: Final = Routes(
 
 @dataclass(frozen=True)
 class OutlookSection:
-    """The outlook with a visitor's figures, or without them and with the `error` in them."""
+    """The outlook with a visitor's assumptions; the default one and an `error` if they are
+    invalid."""
 
     found: Prospects
     outlook: Outlook
@@ -61,7 +62,7 @@ class OutlookSection:
 async def outlook_section(
     request: Request, reading: BlockReader, cluster_id: int
 ) -> OutlookSection | None:
-    """None while the cluster's payments are being read. A page always has the three cases."""
+    """The outlook section of a page, always with three cases; None while payments are loading."""
     found = await site_of(request).get(OutlookReader).find(reading, reading.known(cluster_id))
     if found is None:
         return None

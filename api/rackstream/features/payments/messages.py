@@ -95,7 +95,7 @@ def royalty(bps: int) -> str:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """An event of a payer's own transaction in words."""
+    """Describe an event of a payer's own transaction."""
     fields = event.fields
     match event.name:
         case "Deposited" | "Withdrawn":

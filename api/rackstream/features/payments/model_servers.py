@@ -137,7 +137,7 @@ def discover(url: str, api_key: str | None = None) -> ModelServer:
 
 
 def asker(http: httpx.AsyncClient, url: str, headers: Mapping[str, str]) -> Ask:
-    """Asks the server at `url` through `http`."""
+    """Return a function that sends requests to the server at `url` through `http`."""
 
     async def ask(path: str, question: bytes | None) -> tuple[int, object]:
         try:
@@ -203,7 +203,7 @@ async def read_report(ask: Ask, model: str) -> Report | None:
         str(field(card, "id")): card for card in entries(await _content(ask, "/v1/models"), "data")
     }
     card = cards.get(model)
-    # Of a LoRA adapter, only the base model has a length.
+    # A LoRA adapter has no context length of its own; its base model has one.
     base = cards.get(str(field(card, "parent")))
     if tokens := number(card, "max_model_len") or number(base, "max_model_len"):
         is_ngram = field(card, "owned_by") == "rackstream"
@@ -211,7 +211,7 @@ async def read_report(ask: Ask, model: str) -> Report | None:
     info = await _content(ask, "/info")
     if tokens := number(info, "max_total_tokens"):
         return Report(Software.TGI, tokens, number(info, "max_concurrent_requests"), Kind.CHAT)
-    # With several models, llama.cpp would otherwise load this one.
+    # Without this, llama.cpp would load the model just to answer.
     props = await _content(ask, "/props?" + urlencode({"model": model, "autoload": "false"}))
     if tokens := number(field(props, "default_generation_settings"), "n_ctx"):
         return Report(Software.LLAMA_CPP, tokens, number(props, "total_slots"))

@@ -41,7 +41,7 @@ _MAX_WAITING: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """The account that looks at the page, with its part of all the cluster's shares."""
+    """The account that views the page, with its part of all the cluster's shares."""
 
     address: Address
     shares: int
@@ -81,7 +81,7 @@ class PaidRequest:
 
     @property
     def visitor_to_come(self) -> Fraction:
-        """The visitor's part of what has not streamed yet, if it keeps its shares."""
+        """The visitor's part of the income that is still to stream, if it keeps its shares."""
         if self.visitor is None or not self.visitor.shares:
             return Fraction(0)
         coming = self.total([Place.WAITING, Place.STREAMING])
@@ -106,11 +106,8 @@ class ReceiptReader:
     async def read(
         self, proven: ProvenReceipt, statement: bytes | None, visitor: Address | None
     ) -> PaidRequest:
-        """`statement` is JSON.
-
-        Raises InvalidInput, BadSignature and NotFound for receipt and statement, Busy if too many
-        are waiting, and the errors of `ChainClient.request`.
-        """
+        """Verify and trace a receipt. `statement` is JSON. Raises InvalidInput, BadSignature or
+        NotFound for bad input, Busy under load, and the errors of `ChainClient.request`."""
         async with self._turns.take():
             stated = await self._stated(statement, proven.receipt.model) if statement else None
             trace = await trace_payment(self._platform, proven)

@@ -107,7 +107,7 @@ async def authorise(
 async def open_session(
     platform: Platform, sender: Address, key: Address, gateway: Address, limit_usd6: int, until: int
 ) -> Plan:
-    """Deposit what the sender's balance lacks of the limit, then authorise the key."""
+    """Top up the sender's balance to the limit, then authorise the key."""
     session = await authorise(platform, sender, key, gateway, limit_usd6, until)
     account = await platform.get(InferencePayments).account(sender)
     missing_usd6 = limit_usd6 + account.requested_usd6 - account.balance_usd6
@@ -165,7 +165,7 @@ async def set_royalty(
     """Change the royalty of the sender's model, its payee, or both. Raises NotFound."""
     model, registry = await read_model(platform, sender, name), platform.contract("ModelRegistry")
     steps, terms = [], []
-    # Sent again, an announced increase would start its notice again.
+    # Sending an announced increase again would restart its notice period.
     if royalty_bps is not None and royalty_bps != model.next_royalty_bps:
         text = f"Change the royalty from {royalty(model.royalty_bps)} to {royalty(royalty_bps)}."
         steps.append(registry.step("setRoyalty", model.model_id, royalty_bps, text=text))

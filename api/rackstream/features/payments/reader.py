@@ -64,7 +64,7 @@ class RegisteredModel:
 
 @dataclass(frozen=True, slots=True)
 class Royalties:
-    """All that a model has earned, and what its payee is owed for all of its models."""
+    """A model's total earnings, and the amount that its payee is owed for all its models."""
 
     earned_usd6: int
     owed_usd6: int
@@ -121,7 +121,7 @@ async def find_model(platform: Platform, owner: Address, name: str) -> Registere
 
 
 async def read_model(platform: Platform, owner: Address, name: str) -> RegisteredModel:
-    """Like `find_model`, but raises NotFound."""
+    """The model that `owner` registered under this name. Raises NotFound."""
     model = await find_model(platform, owner, name)
     if model is None:
         raise NotFound(f"{owner} has not registered the model {name!r}", value=name)

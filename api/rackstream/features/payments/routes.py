@@ -55,7 +55,7 @@ routes: Final = Routes(Path(__file__).parent, filters={"finest_dollars": fine_do
 
 
 class BalanceTurns(Turns):
-    """Finding an account's keys reads all its events, so only a few visitors do it at a time."""
+    """Limits concurrent reads of balances: finding an account's keys reads all its events."""
 
     def __init__(self) -> None:
         super().__init__(at_a_time=2, waiting=16)
@@ -68,7 +68,7 @@ class _Newest:
 
 @routes.page("/ask")
 async def ask_page(request: Request) -> Response:
-    """The chat. The browser asks the gateway itself."""
+    """Show the chat. The browser sends its requests directly to the gateway."""
     site = site_of(request)
     gateway = site.find(GatewayReader)
     if gateway is None:
@@ -143,7 +143,7 @@ async def get_open_chat(request: Request, key: str) -> Response:
 
 @routes.wallet("/revoke-key")
 async def get_revoke_key(request: Request, session: str = "") -> Response:
-    """`session` is KEY@GATEWAY."""
+    """The transaction that revokes a key. `session` is KEY@GATEWAY."""
     key, _, gateway = session.partition("@")
     return await simulated_step(
         request, plans.revoke, parse_address(key, "key"), parse_address(gateway, "gateway")
@@ -164,7 +164,7 @@ async def _session(
 
 @routes.page("/receipt")
 async def receipt_form(request: Request) -> Response:
-    """The forms, and the way from an id to its page."""
+    """Show the forms for a receipt, or redirect a submitted id to its page."""
     query = request.query_params
     if receipt_id := query.get("id", "").strip():
         visitor = f"?{urlencode({'for': query['for']})}" if query.get("for") else ""
@@ -175,7 +175,7 @@ async def receipt_form(request: Request) -> Response:
 
 @routes.page("/receipt/{receipt_id:path}")
 async def receipt_page(request: Request, receipt_id: str) -> Response:
-    """A request of the pages' gateway. `for` names the visitor."""
+    """Show the payment of a request to this site's gateway. `for` names the visitor."""
     site = site_of(request)
     try:
         if (gateway := site.find(GatewayReader)) is None:

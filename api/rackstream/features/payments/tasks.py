@@ -19,7 +19,7 @@ class StuckPaymentTasks(TaskFinder):
         )
 
     async def search(self, block: Block) -> list[Task]:
-        """Leaves out payments whose gateway still has time to report."""
+        """Find stuck payments, except those whose gateway still has time to report."""
         await self._payments.follow(await self.context.settled(block))
         stuck = []
         for cluster_id in await self.context.clusters():

@@ -36,7 +36,7 @@ _PARALLEL: Final = 32
 
 
 class DueKind(StrEnum):
-    """Money besides income that a claim pays."""
+    """The kinds of money, other than income, that a claim pays."""
 
     PROCEEDS = "proceeds of the hardware"
     SURPLUS = "proceeds of pledged shares after their debt"
@@ -50,8 +50,8 @@ class DueKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """`cluster_id` is None for payments that the stablecoin refused earlier. SURPLUS and
-    COLLATERAL have their `loan`."""
+    """An amount that a claim would pay. `cluster_id` is None for payments that the stablecoin
+    refused earlier. `loan` is set for SURPLUS and COLLATERAL."""
 
     kind: DueKind
     cluster_id: ClusterId | None

@@ -42,8 +42,9 @@ async def plan_dues(
     cluster_ids: Collection[int] | None,
     seconds: float,
 ) -> Plan:
-    """Pay all dues of these clusters, or of all; anybody can send that. The terms name what cannot
-    be paid. Income must not wait for it, so the account has `seconds` to be read."""
+    """Plan the payment of all dues in these clusters, or in all. Anybody can send it. The terms
+    list unpayable dues. Reading the account is limited to `seconds`, so that it cannot delay
+    income."""
     account = await in_time("dues", accounts.read(reading, owner), seconds)
     if account is None:
         return Plan(terms=["Only income is claimed: other payments cannot be read at the moment."])

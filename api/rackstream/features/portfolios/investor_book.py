@@ -1,4 +1,4 @@
-"""Tracks where each account ever subscribed, lent or bid: a portfolio reads only those."""
+"""Tracks the clusters in which each account subscribed, lent or bid, to read only those."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""More contracts get requests of their own, so that they do not displace other events."""
+"""Above this many contracts, events are read separately, so that they do not displace others."""
 
 _Events = tuple[DecodedEvent, ...]
 
@@ -66,7 +66,7 @@ class _EventsOfMany(FollowedEvents):
         super().__init__(offering, names, start)
         self._abi = contract_abi(abi)
         self.contracts: dict[Address, tuple[ClusterId, int]] = {}
-        """The cluster of each, and its rank there."""
+        """Each contract's cluster, and its rank in that cluster."""
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         client, addresses = self._contract.client, list(self.contracts)
@@ -103,7 +103,7 @@ class InvestorBook:
         self._known = _Subscribers()
 
     async def of(self, account: Address, block: int) -> Investments:
-        """Raises Unavailable or ChainError."""
+        """An account's investments at a block. Raises Unavailable or ChainError."""
         subscribers, known = await self._subscribers.at(block), self._transfers.contracts
         if subscribers is not self._known:
             self._known = subscribers
@@ -134,7 +134,7 @@ class InvestorBook:
         return book
 
     async def _contracts(self, cluster_id: ClusterId) -> _Contracts:
-        """A cluster's contracts never change. A broken Vehicle counts as having none."""
+        """A cluster's facilities and Auction, which never change. A broken Vehicle has none."""
         totals = await self._offering.totals_of(cluster_id)
         vehicle = Vehicle(self._offering.client, totals.vehicle)
         try:

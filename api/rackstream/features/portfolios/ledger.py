@@ -45,7 +45,7 @@ def of_trades(
 
 
 def of_collateral(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
-    """The collateral that the account bought, and its own that was sold."""
+    """Entries for the collateral that the account bought, and for its own that was sold."""
     for sale in book.sales.of(owner).values():
         fields, tx_hash = sale.event.fields, sale.event.log.tx_hash
         for party, kind, sign in ("buyer", EntryKind.PURCHASE, 1), ("borrower", EntryKind.SALE, -1):
@@ -57,7 +57,7 @@ def of_collateral(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
 def of_financing(
     event: DecodedEvent, time: int, cluster_id: ClusterId, price_usd6: int
 ) -> LedgerEntry:
-    """An event of `Investments.events`. `price_usd6` is that of the cluster's offering."""
+    """The entry for an event of `Investments.events`. `price_usd6` is the offering's price."""
     fields = event.fields
     shares = fields.get("shares", 0)
     match event.name:

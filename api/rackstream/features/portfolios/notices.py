@@ -32,7 +32,7 @@ from rackstream.types import Address, ClusterId
 
 POLL_SECONDS: Final = 60
 ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
-"""The end of an admission is a notice for this long before it, and after it."""
+"""The expiry of an admission is a notice for this long before and after it."""
 
 _Offer = PostedShareOffer | PostedLoanOffer
 
@@ -45,7 +45,7 @@ _FOR_LESSEES: Final = frozenset(
 
 
 class WalletNotices:
-    """Its methods raise as those of `AccountReader`."""
+    """Reads a wallet's notices. Its methods raise the errors of `AccountReader`."""
 
     def __init__(self, accounts: AccountReader) -> None:
         self._accounts = accounts
@@ -139,7 +139,7 @@ class WalletNotices:
 
 
 class NoticePolls:
-    """For feeds and programs: all polls of a wallet within POLL_SECONDS share one reading."""
+    """Caches notices for feeds and programs: polls within POLL_SECONDS share one reading."""
 
     def __init__(self, chain: ChainReader, accounts: AccountReader, notices: WalletNotices) -> None:
         async def read(owner: Address) -> tuple[AccountReading, list[Notice]]:
@@ -153,8 +153,8 @@ class NoticePolls:
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
-    """A holder that has delegated is not asked to. A vote that does not wait for it is news.
-    Shares in a loan wallet, as in the clusters `pledged`, must be freed in time."""
+    """Adapt vote notices to a holder: drop requests that it has met, and lower the severity of
+    votes that do not need it. In the `pledged` clusters, add that collateral has no vote."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
@@ -209,7 +209,7 @@ def _of_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]
 
 
 def _of_commitments(account: AccountReading) -> Iterator[Notice]:
-    """Called loans against shares, and subscriptions that can still be withdrawn."""
+    """Notices of called loans against shares, and of subscriptions that can still be withdrawn."""
     for loan in account.borrowed:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
             (cluster_id, borrower), ends = loan.history.id, loan.stored.notice_ends_at
@@ -243,7 +243,7 @@ def _of_commitments(account: AccountReading) -> Iterator[Notice]:
 
 
 def _of_money(account: AccountReading) -> Iterator[Notice]:
-    """All that a claim would pay, except for income that is still streaming."""
+    """Notices of the money that a claim would pay, except income that is still streaming."""
     waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
     for due in account.dues:
         waiting[due.cluster_id][due.kind] += due.usd6

@@ -149,7 +149,7 @@ def _plan(steps: Sequence[Step], takes: Sequence[Take], **fields: Any) -> Plan:
 
 
 class PurchasePlanner:
-    """Sends nothing. Raises NotFound if the deployment has no market."""
+    """Plans spread purchases. Raises NotFound if the deployment has no market."""
 
     def __init__(self, reader: PortfolioReader) -> None:
         self._reader = reader
@@ -232,7 +232,7 @@ class PurchasePlanner:
         async def is_tagged(trade: ShareTrade) -> bool:
             request = self._platform.client.request
             sent = await request("eth_getTransactionByHash", [to_hex(trade.tx_hash)])
-            # A Safe's transaction contains the call. One that the node has forgotten may be ours.
+            # A Safe's transaction contains the call. If the node has pruned it, assume a match.
             return sent is None or purchase.tag.hex() in sent["input"].lower()
 
         tagged = await map_concurrently(is_tagged, [trade for _, trade in bought], PARALLEL)

@@ -72,18 +72,18 @@ class Position:
 
     @property
     def known_gain_usd6(self) -> int:
-        """By book value, without what came or went by a transfer."""
+        """The gain by book value, without shares that were transferred in or out."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         return got - self.paid_usd6 - self.transferred_usd6
 
     @property
     def gain_usd6(self) -> int | None:
-        """By book value; None if the cost is unknown."""
+        """The gain by book value; None if the cost is unknown."""
         return self.known_gain_usd6 if self.is_cost_known else None
 
     def without_transfers(self, bought: int, transferred: int) -> Position:
-        """Of `bought` units, and `transferred` ones that came or, if negative, went. Each unit
-        counts alike."""
+        """Exclude the part of the gain that is due to transfers, in proportion to the units.
+        `transferred` is negative for units that left."""
         got = self.book_usd6 + self.income_usd6 + self.returned_usd6
         if transferred > 0:
             usd6 = got * transferred // (bought + transferred)
@@ -93,13 +93,13 @@ class Position:
 
     @property
     def bid_gain_usd6(self) -> int | None:
-        """None also unless the bids would take all shares."""
+        """The gain at the open bids; None if the cost is unknown or the bids do not take all."""
         gain = None if self.unbid_units else self.gain_usd6
         return None if gain is None else gain + self.bid_usd6 - self.book_usd6
 
 
 def total_of(positions: Sequence[Position]) -> Position:
-    """The sums. Its kind and cluster have no meaning."""
+    """Add up positions. The result's kind and cluster have no meaning."""
     names = "paid_usd6", "returned_usd6", "income_usd6", "book_usd6", "bid_usd6", "unbid_units"
     sums = {
         name: sum(getattr(position, name) for position in positions)
@@ -203,7 +203,7 @@ class Default(NamedTuple):
 def of_loans(
     account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
 ) -> Position:
-    """The loans to a cluster. What a retired one still owes is lost."""
+    """The account's loans to a cluster. Debt that a retired cluster still owes counts as lost."""
     loans: list[LentReading] = [loan for loan in account.loans if loan.cluster_id == cluster_id]
     lent = [e for e in account.entries if (e.cluster_id, e.kind) == (cluster_id, EntryKind.LOAN)]
     paid, owed = -sum(entry.usd6 for entry in lent), sum(loan.owed_usd6 for loan in loans)
@@ -228,13 +228,13 @@ def of_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """Only shares secure such a loan. Those of a retired cluster leave just what they were paid."""
+    """The worth of a loan against shares. Once the cluster retires, only their payouts repay it."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 
 
 def of_borrowing(account: AccountReading) -> Iterator[Position]:
-    """Each loan against the account's shares. Its gain is the interest, as a loss."""
+    """A position for each loan against the account's shares. Its interest counts as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
         cluster_id, debt = loan.history.id.cluster_id, _debt_worth(loan)
@@ -273,7 +273,7 @@ def of_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Positio
 
 
 def _flows(loan: LoanHistory, lender: Address | None) -> tuple[int, int, int]:
-    """The money lent, and the principal and interest repaid: with one lender, or with all."""
+    """The amounts lent and repaid (principal, interest), for one lender or for all."""
     lent = principal = interest = 0
     for event in (entry.event for entry in loan.entries):
         if lender not in (None, event.fields.get("lender")):

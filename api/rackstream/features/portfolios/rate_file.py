@@ -77,7 +77,7 @@ class RateFiles:
         self._read = lru_cache(maxsize=64)(lambda currency, _: find_rates(currency, files))
 
     def find(self, currency: str) -> DailyRates | None:
-        """As `find_rates`. It can take a second."""
+        """Run `find_rates` without blocking the event loop."""
         if not self._files and currency.strip().upper() not in ("", "USD"):
             raise InvalidInput("this server has no exchange rates", value=currency)
         stats = (path.stat() for path in self._files if path.exists())
@@ -93,7 +93,7 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
     if lines and not layout.columns and _HEADERLESS.match(lines[0]):
         layout = replace(layout, columns={"date": "#1", "rate": "#5"})
     rows = Rows(lines, columns, layout)
-    # The ECB has a column for each currency, with what a euro buys of it.
+    # The ECB has a column for each currency, with its amount per euro.
     names = {name.upper() for name in (*rows.other_columns().values(), code)}
     is_ecb = rows.place("rate").name.strip().upper() == "USD" and "JPY" in names
     if is_ecb and code != "EUR" and "currency" not in rows:

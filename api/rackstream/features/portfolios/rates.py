@@ -45,13 +45,13 @@ class DailyRates:
     is_ecb: bool
 
     def on(self, day: date) -> DailyRate | None:
-        """That day's rate; None if it is missing. While the ECB is closed, its last one holds."""
+        """That day's rate; None if it is missing. On ECB holidays, the previous rate applies."""
         while self.is_ecb and day not in self.per_dollar and is_ecb_closed(day):
             day -= timedelta(days=1)
         return DailyRate(day, self.per_dollar[day]) if day in self.per_dollar else None
 
     def newest(self, today: date) -> DailyRate | None:
-        """The rate for present amounts, since today's comes later in the day; None if stale."""
+        """The newest rate, since today's is published late in the day; None if it is stale."""
         days = (today - timedelta(days=age) for age in range(MAX_AGE_DAYS + 1))
         return next((self.on(day) for day in days if day in self.per_dollar), None)
 

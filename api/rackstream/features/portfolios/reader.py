@@ -79,7 +79,7 @@ class Valuation:
 
     @property
     def concentration(self) -> dict[str, list[Exposure]]:
-        """The largest first. A cluster with several operators counts in full for each."""
+        """The exposures, largest first. A cluster counts in full for each of its operators."""
         return {
             "Operator": self._by(lambda cluster: cluster.operators),
             "Region": self._by(lambda cluster: [cluster.region]),
@@ -88,7 +88,7 @@ class Valuation:
 
     @property
     def amounts(self) -> dict[str, int]:
-        """The present amounts by their labels. Past income belongs to the rates of its days."""
+        """The current amounts by label. Past income is converted at its own days' rates instead."""
         return {
             "Book value": self.book_usd6,
             "Ready to claim": self.claimable_usd6,
@@ -130,7 +130,7 @@ class Valuation:
 
 
 class PortfolioReader:
-    """Values accounts. Its methods raise as those of `AccountReader`."""
+    """Values accounts. Its methods raise the errors of `AccountReader`."""
 
     def __init__(self, platform: Platform, payers: PayerReader | None = None) -> None:
         self.platform = platform
@@ -169,7 +169,7 @@ class PortfolioReader:
         rates: DailyRates | None = None,
         now: int = 0,
     ) -> Valuation:
-        """Shares in the owner's loan wallets count too. Values are rounded down."""
+        """Value an account's shares, including those in loan wallets. Values are rounded down."""
         units, page = held_units(account), account.page
         profiles = await map_concurrently(partial(self.profile, reading), sorted(+units), PARALLEL)
         return Valuation(
@@ -181,7 +181,7 @@ class PortfolioReader:
         )
 
     async def positions(self, reading: BlockReader, account: AccountReading) -> list[Position]:
-        """By cluster."""
+        """The account's positions, sorted by cluster."""
         units, block = held_units(account), reading.block
 
         async def shares(cluster_id: ClusterId) -> Position:
@@ -209,13 +209,13 @@ class PortfolioReader:
     async def protections(
         self, reading: BlockReader, account: AccountReading
     ) -> dict[ClusterId, list[Protection]]:
-        """Of each cluster in which the account holds shares."""
+        """The protections of each cluster in which the account holds shares."""
         held = sorted(+held_units(account))
         read = partial(self.accounts.notices.protections, reading)
         return dict(zip(held, await map_concurrently(read, held, PARALLEL), strict=True))
 
     async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
-        """A whole share's part of a leading bid that can buy the cluster."""
+        """The holders' proceeds per share from a leading bid that can buy the cluster."""
         sale = await self.accounts.notices.sale(reading.block, cluster_id)
         division = sale.winning_division(reading.block.time) if sale else None
         share = (await reading.cluster(cluster_id)).share

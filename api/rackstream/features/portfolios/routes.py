@@ -143,7 +143,7 @@ async def get_valuation(
         str, Query(max_length=10, description="Also convert to this currency, such as EUR or BTC.")
     ] = "",
 ) -> Response:
-    """Shares in the address's loan wallets count too."""
+    """The valuation includes shares in the address's loan wallets."""
     site, owner = site_of(request), parse_address(address, "address")
     rates, reading = await rates_of(site, currency), await site.get(ChainReader).latest()
     reader, now = site.get(PortfolioReader), site.clock.now_ms() // 1_000

@@ -27,7 +27,7 @@ from rackstream.schemas import (
 
 
 class PositionAmounts(Model):
-    """gain = book + income + returned − paid. Income and returned money may still be unclaimed."""
+    """The amounts of a position: gain = book + income + returned − paid, claimed or not."""
 
     paid_usd6: BigInteger
     returned_usd6: BigInteger = Field(

@@ -41,12 +41,11 @@ def _zone(_: click.Context, __: click.Parameter, name: str | None) -> ZoneInfo |
 def start_option(
     flag: str = "--start", *, required: bool = False
 ) -> Callable[[Function], Function]:
-    """`--start`. In verbs that send, `--from` names an account."""
+    """The option `--start`. It is not called `--from`, because that names the sending account."""
     return _hour_option((flag, "from_epoch"), "Start of the first", required)
 
 
 def end_option(flag: str = "--end", *, required: bool = False) -> Callable[[Function], Function]:
-    """`--end`."""
     return _hour_option((flag, "until_epoch"), "End of the last", required)
 
 

@@ -116,7 +116,7 @@ class PriceUnit:
         return next((signs for signs in _SIGNS if self.money in signs), (self.money,))
 
     def contradicts(self, text: str) -> bool:
-        """Whether a text states another unit or currency. Many are written $, and have cents."""
+        """Whether a text states another unit or currency. Many currencies use $ and cents."""
         stated, named = PriceUnit.find(text), _moneys(text)
         if stated and stated.scale != self.scale:
             return True
@@ -139,7 +139,7 @@ class PriceUnit:
 
 
 def _moneys(text: str) -> set[str]:
-    """The currency of a text's unit. Without a unit, those in it, as in `SpotPriceDKK`."""
+    """The currency of the unit in a text; without a unit, any it names, as in `SpotPriceDKK`."""
     if unit := PriceUnit.find(text):
         return {unit.money}
     words = {word.casefold() for word in _MONEY.findall(text) if word != "CT"}  # Connecticut
@@ -171,7 +171,7 @@ def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
             value=unit.text,
             limit=others[0],
         )
-    # A $ is the dollar that the file names.
+    # A $ sign stands for whichever dollar the file names.
     codes = _CODES.intersection(money for text in texts for money in _moneys(text)) - {"usd"}
     if unit.money == "$" and codes:
         return replace(unit, text=unit.text.replace("$", min(codes).upper()), money=min(codes))

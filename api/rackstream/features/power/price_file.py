@@ -27,7 +27,7 @@ MAX_PRICES: Final = 120_000
 """More than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""A limit above the price caps of wholesale markets. It shows that 8,512 ct/kWh has decimals."""
+"""A limit above wholesale price caps. It shows that the comma in 8,512 ct/kWh is decimal."""
 
 _DISPATCH_SECONDS: Final = 300
 """Markets dispatch every five minutes. NYISO adds prices between those times."""
@@ -93,7 +93,7 @@ class PowerPrices:
         return (time - self.is_end) // EPOCH_SECONDS
 
     def _change_of_length(self, times: Sequence[int]) -> str:
-        """The remedy if the first or the last hours have longer intervals than the others."""
+        """Advice for a file whose first or last hours have longer intervals than the others."""
         steps: dict[int, int] = {}
         for time in times:
             epoch = self._epoch_of(time)

@@ -38,7 +38,7 @@ _HOUR_RANGE: Final = re.compile(r"(\d\d?) ?[-–\udc96] ?\d\d?")
 _TIGHT_RANGE: Final = re.compile(r"(?:^| )(\d\d?):(\d\d)-(\d\d?):(\d\d)$")
 _ZONE_NAME: Final = re.compile(r" \(([A-Z/]+)\)$| ([A-Z]{1,3}[DSEP]T)$")
 _ABOUT_TIMES: Final = re.compile(r"(?!.*(?<![+\d-])\d\d?:\d\d).*(?:times|hours|time ?zone)", re.I)
-"""A title about the table's times, and not about when it was made."""
+"""Matches a title that describes the table's times, and not the time of its creation."""
 _MIDNIGHT: Final = re.compile(r"(?<![^ T])(?:0?0:00(?::00)?(?![:\d])|12:00(?::00)? ?AM)", re.I)
 _LATE: Final = re.compile(r"(?<![^ T])(?:2[34]:\d\d|11:\d\d(?::\d\d)? ?PM)", re.IGNORECASE)
 _NOT_MIDNIGHT: Final = re.compile(r"[ T](?!0?0:00|12:00(?::00)? ?AM)\d\d?:\d\d")
@@ -64,7 +64,7 @@ class PriceTimes:
     """Parses the times of one table. `notes` says where the file and the options differ."""
 
     def __init__(self, rows: Rows, zone: tzinfo | None, date_order: str | None) -> None:
-        """`date_order` is that of the layout or of an earlier sheet, if there is one."""
+        """Prepare the parser. `date_order` comes from the layout or an earlier sheet, if any."""
         self._rows = rows
         self._zone = zone
         self._name = rows.place("time").name
@@ -95,7 +95,7 @@ class PriceTimes:
         return unix_seconds(self._flagged(times, cells), self._name, self._zone), words, is_end
 
     def _take_zone(self, names: set[str]) -> None:
-        """The first that names a zone counts: the header, all rows, a title, `--zone`."""
+        """Choose the zone from the first source that names one: header, rows, title, `--zone`."""
         rows, given, place = self._rows, self._zone, self._rows.place("time")
         texts, in_rows = [place.label], "" if "" in names else ", ".join(sorted(names))
         if not place.is_unit_given:
@@ -109,7 +109,7 @@ class PriceTimes:
             self.notes.append(f"The time zone {shown(stated)} is unclear, so --zone applies.")
 
     def _with_ends_of_days(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """Midnight as 24:00, if its rows mostly stand beside the last hour of the same date."""
+        """Rewrite midnight as 24:00 if such rows mostly adjoin the last hour of their date."""
         votes = 0
         for cell, other in (*pairwise(cells), *pairwise(cells[::-1])):
             found = _MIDNIGHT.search(cell.time)
@@ -121,7 +121,7 @@ class PriceTimes:
         return [replace(cell, time=_MIDNIGHT.sub("24:00", cell.time)) for cell in cells]
 
     def _without_ranges(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """`00:00 - 01:00`, `00:00-01:00` and `00 - 01` as their starts."""
+        """Replace ranges such as `00:00 - 01:00`, `00:00-01:00` and `00 - 01` by their starts."""
         # 04:00-05:00 can be a time with an offset. Then the difference changes from row to row.
         tight = filter(None, (_TIGHT_RANGE.search(cell.time) for cell in cells))
         lengths = Counter(
@@ -153,7 +153,7 @@ class PriceTimes:
         return self._stamps == "end" and all(found and int(found[1]) for found in hours)
 
     def _whole(self, cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Times in one cell, or a date and a time of day."""
+        """Parse times that are in one cell, or split into a date and a time of day."""
         texts = []
         for cell in cells:
             text = _ZONE_NAME.sub(lambda found: " UTC" * (found[1] == "UTC"), cell.time)
@@ -227,7 +227,7 @@ class PriceTimes:
         return times
 
     def _hour(self, cell: TimeCells) -> tuple[int, bool]:
-        """The number, and whether it is marked as the repeated hour, as in 02X."""
+        """Parse an hour's number, and whether it is marked as repeated, as in 02X."""
         found = _NUMBERED_HOUR.fullmatch(cell.time)
         if found is None:
             raise bad_cell(self._name, cell.time, cell.row, "is not the number of an hour")
@@ -278,7 +278,7 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """A flag marks the repeated hour, unless other hours have it too: then it marks summer."""
+        """Apply the flag that marks the repeated hour. On other hours too, it marks summer time."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]
@@ -305,7 +305,7 @@ class PriceTimes:
     def _seconds(self, cells: Sequence[TimeCells], texts: Sequence[str]) -> list[int]:
         rows = dict(zip(texts[::-1], (cell.row for cell in cells[::-1]), strict=True))
         for text in dict.fromkeys(texts):
-            # This pass only shows the column its notation. The next one reports errors.
+            # This pass only detects the column's notation. The next pass reports errors.
             with suppress(TableRefused):
                 self.column.parse(text, rows[text])
         seconds = {text: self.column.parse(text, rows[text]) for text in dict.fromkeys(texts)}

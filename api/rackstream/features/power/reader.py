@@ -19,7 +19,7 @@ from rackstream.types import BPS, EPOCH_SECONDS
 
 REBATE: Final = "power"
 GRID_PAYMENT: Final = "curtailment"
-"""These words begin the reference of a payment. The first and the last epoch follow."""
+"""The start of a payment's reference. The first and the last epoch follow it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class Payment:
 
 
 def period_of(epochs: range) -> str:
-    """Hours in words."""
+    """Format a range of hours."""
     return f"from {utc(epochs.start * EPOCH_SECONDS)} to {utc(epochs.stop * EPOCH_SECONDS)}"
 
 
@@ -121,7 +121,7 @@ async def read_payments(
 ) -> list[Payment]:
     """The operators' payments for any of these hours, newest first.
 
-    Payments of others do not count: anybody can pay a cent with any reference.
+    Other payers do not count: anybody can pay a cent with any reference.
     """
     payments = []
     async for event in platform.waterfall.newest_first(

@@ -38,6 +38,6 @@ def parse_changes(text: str) -> dict[str, int]:
 
 
 def with_changes(figures: ClusterFigures, changes: Mapping[str, int]) -> ClusterFigures:
-    """Raises Incoherent if a cluster cannot have the changed figures."""
+    """Apply changes to figures. Raises Incoherent if the result is impossible."""
     fields: dict[str, Any] = {_FIELDS[name]: value for name, value in changes.items()}
     return replace(figures, **fields)

@@ -56,8 +56,7 @@ def describe_set(reporters: ReporterSet) -> Iterator[str]:
 
 
 def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | None:
-    """The next step of set-up before figures are reported and can be disputed; None if it is
-    done."""
+    """The next set-up step needed to report and dispute figures; None if all are done."""
     if reporters.members:
         if reporters.dispute_window_seconds:
             return None

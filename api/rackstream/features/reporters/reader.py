@@ -68,8 +68,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """`counted` has no energy if that was reported too late, even if the arbiter ruled
-    otherwise."""
+    """A dispute's result. `counted` omits energy that was reported too late, despite any ruling."""
 
     counted: ClusterFigures
     is_by_arbiter: bool
@@ -154,7 +153,7 @@ async def read_dispute(platform: Platform, cluster_id: int, epoch: int) -> Dispu
 
 
 async def read_case(platform: Platform, cluster_id: int, epoch: int) -> Case:
-    """Raises UnknownCluster."""
+    """Read an epoch's figures and their dispute. Raises UnknownCluster."""
     await platform.cluster(cluster_id)
     dispute = await read_dispute(platform, cluster_id, epoch)
     if dispute is None:

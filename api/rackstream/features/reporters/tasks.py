@@ -7,7 +7,7 @@ from typing import Final
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskFinder
 
 MAX_EPOCHS: Final = 48
-"""Finalised in one transaction: about 20,000 gas each."""
+"""The maximum number of epochs finalised in one transaction. Each takes about 20,000 gas."""
 
 
 class FinalizeTasks(TaskFinder):

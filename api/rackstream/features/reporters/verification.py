@@ -115,7 +115,8 @@ def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
 
 
 def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> None:
-    """Raise InvalidInput if the answer is about another cluster or epoch: its proofs could hold."""
+    """Raise InvalidInput for an answer about another cluster or epoch, whose proofs may be
+    valid."""
     bound = binding(report)
     found = ClusterFigures.unpack(bound.figures).cluster_id, bound.epoch
     if found != (cluster_id, epoch):
@@ -162,7 +163,7 @@ async def _transaction(
 
 
 async def _check_counted(platform: Platform, bound: Binding, packed: int, from_block: int) -> Check:
-    """Whether the contract uses the returned figures, and why if they are not the reported ones."""
+    """Check that the contract counts the returned figures, or explain why it counts others."""
     figures = ClusterFigures.unpack(bound.figures)
     events = platform.oracle.newest_first(
         ["FiguresPosted", "FiguresFinal", "EnergyLapsed", "FiguresHeld", "FiguresSettled"],

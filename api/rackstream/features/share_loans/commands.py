@@ -187,7 +187,7 @@ async def repay(
     context, loan = await _loan(run, cluster_id, borrower)
     if not await _send(run, await plan_repayment(context, loan, dollars), again):
         return
-    # A transaction of its own, so that no obstacle to it can delay the repayment.
+    # Release in a separate transaction, so that a failure cannot delay the repayment.
     try:
         plan = await plan_release(context, loan)
     except ShareLoanRefused as refusal:
@@ -342,7 +342,7 @@ async def _loan(
 
 
 async def _send(run: Run, plan: Plan, again: bool = False) -> bool:
-    """Returns whether the transaction ended a loan."""
+    """Send a plan, and return whether it ended a loan."""
     from rackstream.features.share_loans.messages import describe_outcome
 
     events = (await run.send(plan, again=again)).events(run.platform.contract("ShareLoans"))

@@ -1,4 +1,4 @@
-"""The typed wrapper of ShareLoans, as in `contracts.py`."""
+"""The typed wrapper of the ShareLoans contract."""
 
 from __future__ import annotations
 

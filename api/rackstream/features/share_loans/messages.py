@@ -115,7 +115,7 @@ def describe_outcome(events: Iterable[DecodedEvent]) -> str:
 
 
 def describe_event(event: DecodedEvent) -> str | None:
-    """None for an event that only sums up others."""
+    """Describe an event; None if it only sums up other events."""
     sentence = _EVENTS.get(event.name)
     return sentence(event.fields) if sentence else None
 
@@ -149,7 +149,7 @@ def _not_the_holder(f: Mapping[str, Any]) -> str:
 
 
 class LoanWalletNotAdmitted(ShareLoanRefused):
-    """A page offers the way to its admission."""
+    """The loan wallet is not admitted. Pages link to its admission."""
 
     code = "loan-wallet-not-admitted"
 

@@ -161,7 +161,7 @@ async def get_post_offer(
     smallest: str = "",
     taker: str = "",
 ) -> Response:
-    """`rate` is in per cent, `notice` in days."""
+    """The transaction that posts a loan offer. `rate` is in per cent, `notice` in days."""
     cluster_id = _cluster_id(request)
     with typed():
         draft = lender_plans.LoanOfferDraft(
@@ -218,12 +218,12 @@ async def get_set_price(
 
 @routes.wallet("/share-loan/buy")
 async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
-    """`shown` is the price on the page, in 10⁻⁶ dollars. The borrower can raise it at any time."""
+    """Buy collateral at most at the `shown` price (10⁻⁶ dollars), which the borrower can raise."""
     with typed():
         units = parse_shares(shares, "The number of shares")
         shown_usd6 = parse_whole(shown, "The price on the page")
     context, loan = await _loan(request)
-    # The floor rises with the interest, so 0.1 % more passes.
+    # The floor rises with the interest, so a price 0.1 % higher is accepted.
     if (asked := (await context.position(loan)).price_usd6) > shown_usd6 * 1_001 // 1_000 + 1:
         raise ShareLoanRefused(
             f"The price rose to {price(asked)}. Reload the page to buy at that price.",
@@ -235,7 +235,7 @@ async def get_buy(request: Request, shares: str = "", shown: str = "") -> Respon
 
 @routes.wallet("/share-loan/{action}")
 async def get_action(request: Request, action: str) -> Response:
-    """A transaction that needs nothing but the loan."""
+    """Plan an action whose only argument is the loan."""
     if action not in _WITHOUT_FIELDS:
         raise NotFound("A loan has no such transaction.", value=action)
     return await next_step(request, await _WITHOUT_FIELDS[action](*await _loan(request)))

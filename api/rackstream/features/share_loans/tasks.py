@@ -29,7 +29,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class ShareLoanTasks(TaskFinder):
-    """A search takes a few calls for each loan that is due."""
+    """Collects, reprices and releases collateral. Each due loan costs a search a few calls."""
 
     SEARCH_SECONDS = 60
     LOOP = "share-loans"

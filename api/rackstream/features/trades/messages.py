@@ -153,7 +153,7 @@ def _unfilled(order: Order, takes: Sequence[Take]) -> str:
 
 
 def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
-    """A side's price. In a thin market, its best offer is still good for a warning."""
+    """The reference price of one side of the market; in a thin market, its best offer."""
     name, usd6, best = (
         ("lowest ask", quotes.ask_usd6, quotes.ask)
         if is_sale
@@ -191,7 +191,7 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
 
 
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
-    """An answer of `HolderDesk.whyNot`, which speaks of transfers, in the words of a trade."""
+    """Reword an answer of `HolderDesk.whyNot`, which is about transfers, for a trade."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
     if "not attested" in why_not and receiver == "buyer":
         text += f" {HOW_TO_APPLY}"

@@ -31,8 +31,8 @@ def units_of(takes: Iterable[Take]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """`amount` is in 10⁻⁶ dollars if it `is_in_dollars`, and else in 10⁻⁶ shares. With `offer_id`,
-    the order takes only from the offer whose id begins with these digits."""
+    """An order for `amount`: 10⁻⁶ dollars if `is_in_dollars`, otherwise 10⁻⁶ shares. With
+    `offer_id`, it takes only from the offer whose id begins with these digits."""
 
     cluster_id: int
     is_purchase: bool

@@ -43,7 +43,7 @@ DEFAULT_HOURS: Final = 24
 MAX_HOURS: Final = 720
 
 REPEAT_SECONDS: Final = EPOCH_SECONDS
-"""An order within this time of a like trade may repeat one that was interrupted."""
+"""An order this soon after a similar trade may be the retry of an interrupted command."""
 
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
@@ -62,7 +62,7 @@ class OfferDraft:
 
 
 class TradePlanner:
-    """Sends nothing. Its methods raise TradeRefused, so that nothing is approved in vain.
+    """Plans trades. Its methods raise TradeRefused, so that nothing is approved in vain.
 
     Raises NotFound if the deployment has no ShareMarket.
     """
@@ -155,7 +155,7 @@ class TradePlanner:
         )
 
     async def order(self, taker: Address, order: Order) -> tuple[Plan, list[Take]]:
-        """Buy or sell at once, over the best offers. The plan ends in the trades returned."""
+        """Buy or sell at once from the best offers. Returns the plan and its trades."""
         cluster_id, in_words = order.cluster_id, price if order.is_in_dollars else share_count
         require_ranges(TradeRefused, ("amount", order.amount, 1, UINT64_MAX, in_words))
         share, now = await self._traded_share(cluster_id), await self._platform.now()
@@ -270,7 +270,7 @@ class TradePlanner:
         if offer.reserved_for:
             transfer = (*offer.seller_and_buyer(offer.taker), offer.shares)
         else:
-            # The other party is unknown. A transfer to oneself meets the rules for the maker alone.
+            # The taker is unknown. Simulating a transfer to oneself checks only the maker's rules.
             transfer = maker, maker, offer.shares if offer.is_sale else 0
         desk = self._platform.get(HolderDesk)
         rule = await desk.read("whyNot", offer.cluster_id, *transfer, block=NEXT_BLOCK)
@@ -311,7 +311,7 @@ class TradePlanner:
         offered: int,
         in_words: Callable[[int], str],
     ) -> Step | None:
-        """An account has one allowance for all its trades. It must also cover the open offers."""
+        """Plan an approval. One allowance covers all of an account's trades and open offers."""
         total = offered + amount
         if await token.read("allowance", account, self.market.address) >= total:
             return None
@@ -361,8 +361,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """The best offers, until one is over FAR_PERCENT worse than their side's price, or in a thin
-    market than the first. An order for one offer has no such limit."""
+    """The best offers, up to FAR_PERCENT worse than their side's price (in a thin market, than the
+    best offer). An order for a specific offer has no such limit."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
@@ -409,7 +409,7 @@ class TradeCheck:
         self._seller, self._buyer = offer.terms.seller_and_buyer(taker)
 
     async def require_possible(self, units: int, now: int) -> None:
-        """Raises TradeRefused unless the trade passes once the taker has approved it."""
+        """Raise TradeRefused unless the trade would succeed after the taker's approval."""
         if reason := await self._obstacle_to_all(now):
             raise TradeRefused(reason, value=units)
         if reason := await self._obstacle(units):
@@ -496,7 +496,7 @@ def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> 
 def require_ranges(
     refusal: type[Conflict], *fields: tuple[str, int, int, int, Callable[[int], str]]
 ) -> None:
-    """Each field is its name, value, minimum and maximum, and their format. Raises `refusal`."""
+    """Raise `refusal` for a field out of range. A field is (name, value, min, max, format)."""
     for name, value, minimum, maximum, in_words in fields:
         if not minimum <= value <= maximum:
             raise refusal(

@@ -21,14 +21,14 @@ from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
 
 ID_DIGITS: Final = 20
-"""People name an offer by these hex digits of its id. Fewer would let a stranger search for another
-offer with the same ones."""
+"""The number of hex digits by which users name an offer. With fewer, an attacker could search for
+another offer whose id begins the same way."""
 
 REAL_USD6: Final = 1_000 * UNIT
 """A price counts only if this amount can be traded at it, so that small offers move no figure."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
-"""An offer whose smallest trade is larger sets no price: its maker can count on no taker."""
+"""An offer with a larger minimum trade sets no price, since nobody is likely to take it."""
 
 _PARALLEL: Final = 32
 
@@ -136,7 +136,7 @@ class TradeBook:
         return book
 
     def _apply(self, event: DecodedEvent) -> int:
-        """Returns the event's cluster."""
+        """Apply an event, and return its cluster."""
         offer_id = event.fields["offerId"]
         if event.name == "OfferPosted":
             terms = ShareOffer(*event.fields["offer"])
@@ -241,7 +241,7 @@ class ShareOfferReader:
         """Open offers by cluster: sales, then purchases. The best price comes first, and offers
         that are not covered come last.
         """
-        # A maker's many offers cost no more requests than one.
+        # Each maker's funds are read once, however many offers it has.
         sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(
             lambda terms: self.makers_funds(terms, block), sides.values(), _PARALLEL
@@ -286,7 +286,7 @@ class ShareOfferReader:
     async def trades_in(
         self, book: TradeBook, cluster_id: int, limit: int | None, before: int | None
     ) -> list[ShareTrade]:
-        """As `trades`, at the block of `book`."""
+        """A cluster's trades in `book` with a number below `before`, newest first."""
         events = book.trades.of(cluster_id)
         newest = len(events) if before is None else min(len(events), before - 1)
         return [
@@ -362,14 +362,14 @@ class TradeCache:
     async def best_offers(
         self, block: Block, cluster_id: int, *, is_sale: bool, taker: Address | None = None
     ) -> AsyncIterator[CoveredOffer]:
-        """As `ShareOfferReader.best_offers`."""
+        """The offers of one side that `taker`, or else anyone, can take, the best first."""
         offers = (await self.book(block)).open_offers(block.time, cluster_id)
         return self.reader.best_offers(offers, block.number, is_sale=is_sale, taker=taker)
 
     async def trades(
         self, block: Block, cluster_id: int, limit: int, before: int | None = None
     ) -> list[ShareTrade]:
-        """As `ShareOfferReader.trades`."""
+        """A cluster's trades with a number below `before`, newest first."""
         return await self.reader.trades_in(await self.book(block), cluster_id, limit, before)
 
     @cached(BLOCKS_KEPT)

@@ -43,26 +43,26 @@ _TAKE: Final = re.compile(r"([0-9a-f]{64}):([0-9]{1,20})")
 
 
 def written_takes(takes: Iterable[Take]) -> str:
-    """Trades that a page has shown, for it to send back."""
+    """Encode the trades that a page shows, so that the page can send them back."""
     return ",".join(f"{take.offer.id.hex()}:{take.units}" for take in takes)
 
 
 def parse_takes(text: str) -> dict[bytes, int]:
-    """The units by offer."""
+    """Decode the result of `written_takes` into units by offer."""
     return {bytes.fromhex(offer): int(units) for offer, units in _TAKE.findall(text)}
 
 
 async def priced_clusters(
     site: Site, reading: BlockReader, clusters: Sequence[ClusterReading]
 ) -> list[PricedCluster]:
-    """`read_prices` with a site's readers."""
+    """Read the prices of clusters with a site's readers."""
     return await read_prices(
         site.get(TradeCache), site.get(PayerReader), site.find(IndexQueries), reading, clusters
     )
 
 
 async def priced_cluster(site: Site, reading: BlockReader, cluster_id: ClusterId) -> PricedCluster:
-    """As `priced_clusters`. The cluster and its quotes are read at the same time."""
+    """Read one cluster and its prices concurrently."""
     cluster, _ = await asyncio.gather(
         reading.cluster(cluster_id), site.get(TradeCache).quotes(reading.block, cluster_id)
     )
@@ -104,7 +104,7 @@ async def get_quote(request: Request, address: str) -> Response:
 
 
 def _order(request: Request) -> Order:
-    """The ticket's fields. An amount that names its unit, such as "$500", overrides `unit`."""
+    """Parse an order from the ticket's fields. An amount such as "$500" overrides `unit`."""
     field = defaultdict(str, request.query_params)
     amount = field["amount"]
     is_in_dollars = "$" in amount or (field["unit"] == "dollars" and "share" not in amount)
@@ -181,7 +181,7 @@ async def get_trades(
     before: BeforeQuery = UINT32_MAX,
     limit: LimitQuery = 50,
 ) -> Response:
-    """Newest first."""
+    """Trades are sorted newest first."""
     cache = site_of(request).get(TradeCache)
     reading = await site_of(request).get(ChainReader).latest()
     trades = await cache.trades(reading.block, reading.known(cluster_id), limit, before)

@@ -57,12 +57,12 @@ class ShareYield:
 
     @property
     def bps(self) -> int:
-        """A year, rounded down."""
+        """The yearly yield in basis points, rounded down."""
         return self.income_usd6 * YEAR_SECONDS * BPS // (self.seconds * self.value_usd6)
 
     @property
     def write_off_bps(self) -> int | None:
-        """A year, rounded up; None once the hardware is written off."""
+        """The yearly write-off in basis points, rounded up; None once nothing is left of it."""
         left = self.life_left_seconds
         return -(-YEAR_SECONDS * BPS // left) if left > 0 else None
 
@@ -90,7 +90,7 @@ class PricedCluster:
         return self.yield_at(self.price_usd6)
 
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
-        """None without a price, in the cluster's first hour, and unless it is in operation."""
+        """The yield at a price; None without one, in the first hour, or if not in operation."""
         reading, now = self.cluster.reading, self.cluster.now
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):

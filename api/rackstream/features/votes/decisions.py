@@ -85,7 +85,7 @@ class DecisionReader:
     block: Block
 
     async def read(self, data: bytes, *, is_open: bool = True) -> Decision:
-        """The governor accepts only `consent` and `requestTrustee`, but any arguments."""
+        """Describe one call. The governor allows only `consent` and `requestTrustee`."""
         outer = VehicleCall(self.vehicle.address, data)
         if request := outer.arguments("HolderGovernor", "requestTrustee"):
             return Decision(
@@ -231,7 +231,7 @@ class DecisionReader:
 
 
 def _rule_of(kind: CallKind | None, agrees: bool) -> str:
-    """Who else decides a call of a Vehicle that keeps the promises."""
+    """Say which offices also decide on a call, in a Vehicle that keeps the promises."""
     if not agrees:
         return "This withdraws an earlier yes, and has no other effect."
     if kind is CallKind.CANCEL_TRANSFERS:

@@ -22,7 +22,7 @@ CHOICES: Final = ("against", "for", "abstain")
 """The choices of a vote, in the order of `GovernorCountingSimple.VoteType`."""
 
 MAX_TEXT: Final = 2_000
-"""Characters of a proposer's text that are accepted, and shown."""
+"""The maximum length of a proposer's text that is accepted or shown."""
 
 
 def short_id(proposal_id: int) -> str:

@@ -58,7 +58,7 @@ _HAND_OVER: Final = (
 
 
 class VoteRefused(Conflict):
-    """The account cannot delegate, propose or vote like this."""
+    """The account cannot delegate, propose or vote as requested."""
 
     code = "vote-refused"
 
@@ -295,8 +295,8 @@ async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | 
 
 
 async def _wait_until_counted(seat: Seat, proposer: Address, needed: int) -> None:
-    """The governor counts a proposer's votes of the second before, so a new delegation counts only
-    in a later block. Raises VoteRefused if none comes."""
+    """Wait for the block in which a new delegation counts: the governor reads votes as of the
+    previous second. Raises VoteRefused if no such block comes."""
     for _ in range(2 * _DELEGATION_SECONDS):
         second = await seat.governor.read("clock", block=NEXT_BLOCK) - 1
         if await seat.share.read("getPastVotes", proposer, second, block=NEXT_BLOCK) >= needed:

@@ -61,7 +61,7 @@ class NoVote(NotFound):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """The holders' seat in a Vehicle. In one before release 0.4.0, it `is_sponsor`."""
+    """The holders' office in a Vehicle. Before release 0.4.0 it is the sponsor's (`is_sponsor`)."""
 
     cluster_id: ClusterId
     vehicle: Vehicle
@@ -83,9 +83,9 @@ class RelatedDelegation:
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """Votes are in 10⁻⁶ shares. Before the snapshot, `quorum` follows the present supply.
+    """A proposal, with votes in 10⁻⁶ shares. Before the snapshot, `quorum` follows the supply.
 
-    `description` is the proposer's: any bytes, which say nothing about what the proposal does.
+    `description` is the proposer's text. It can be any bytes, and may not match the calls.
     """
 
     id: int
@@ -114,7 +114,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A sale to which the holders have not objected, or their objection that `lapses_at` soon."""
+    """A sale that needs an objection: the holders have made none, or theirs `lapses_at` soon."""
 
     cluster_id: ClusterId
     call: PendingCall
@@ -157,8 +157,8 @@ class Votes:
 
 @dataclass(frozen=True, slots=True)
 class WaitingVote:
-    """A proposal that needs an account. With `votes`, it has yet to vote. Without, it has shares
-    and must delegate before the snapshot."""
+    """A proposal that waits for an account. If the account has `votes`, it has yet to vote.
+    Otherwise it has shares, and must delegate before the snapshot."""
 
     cluster_id: ClusterId
     proposal: Proposal
@@ -182,7 +182,7 @@ Waiting = WaitingVote | DueObjection
 
 
 class VoteReader:
-    """Keeps the events that it has read. Its methods raise Unavailable or ChainError."""
+    """Reads proposals and caches their events. Its methods raise Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
@@ -191,7 +191,7 @@ class VoteReader:
         self._is_genuine: dict[tuple[Address, Address], bool] = {}
 
     async def seat(self, cluster_id: ClusterId, block: int) -> Seat | None:
-        """None if the holders have no vote."""
+        """The holders' office in a cluster's Vehicle; None if they have no vote."""
         platform = self._platform
         vehicle = await offered_by(platform, cluster_id, block)
         if vehicle is None:
@@ -227,7 +227,7 @@ class VoteReader:
 
     @cached()
     async def votes(self, cluster_id: ClusterId, block: Block) -> Votes | None:
-        """None if the holders have no vote."""
+        """A cluster's proposals and pending calls; None if the holders have no vote."""
         seat = await self.seat(cluster_id, block.number)
         if seat is None:
             return None

@@ -94,7 +94,7 @@ async def get_propose(
 async def _wanted(
     platform: Platform, cluster_id: int, change: str, account: str
 ) -> list[plans.Answer | plans.TrusteeRequest]:
-    """`change` is the value of an option of the page's form."""
+    """The call that the page's form asks for. `change` is the value of the chosen option."""
 
     def successor() -> Address:
         if not account:

@@ -23,11 +23,10 @@ _MEANINGS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Assurance:
-    """A cluster's level.
+    """The level of evidence that a cluster's GPUs exist.
 
-    Attributes:
-        is_simulated: Whether the chain accepts simulated chips.
-        ends_at: The Unix second from which a scheduled specification drops the promise.
+    If `is_simulated`, the chain accepts simulated chips. `ends_at` is the Unix second from which a
+    scheduled specification no longer promises attestation.
     """
 
     level: Level = Level.DECLARED
@@ -36,7 +35,7 @@ class Assurance:
 
     @property
     def label(self) -> str:
-        """A few words, for lists."""
+        """A short label for lists."""
         name = "attestation promised" if self.level is Level.PROMISED else self.level.value
         ending = f" until {utc(self.ends_at)}" if self.ends_at else ""
         return f"{name}{ending}{' (simulated)' if self.is_simulated else ''}"
@@ -57,7 +56,7 @@ class Assurance:
 async def read_assurance(
     platform: Platform, cluster_id: int, gpu_model: str, block: Block
 ) -> Assurance:
-    """`gpu_model` is that of the specification in force. A declared cluster takes no request."""
+    """Read a cluster's assurance. No request is needed unless `gpu_model` promises attestation."""
     if split_name(gpu_model).family is None:
         return Assurance()
     registry = platform.registry

@@ -45,21 +45,19 @@ MAX_SECONDS: Final = 20.0
 """The time limit for reading a cluster or an account, however many requests that takes."""
 
 MAX_ACCOUNTS: Final = 1_000
-"""Accounts kept for one block."""
+"""The maximum number of accounts cached for one block."""
 
 MAX_CLUSTERS: Final = 10_000
-"""Clusters kept for one block."""
+"""The maximum number of clusters cached for one block."""
 
 MAX_BLOCKS: Final = 1_000
-"""Headers of earlier blocks that are kept."""
+"""The maximum number of cached headers of earlier blocks."""
 
 _PARALLEL_CLUSTERS: Final = 32
 _PARALLEL_CALLS: Final = 256
 
 HeldClusters = Callable[[Address, Block], Awaitable[Collection[ClusterId] | None]]
-"""The clusters of whose shares an address has, or ever had, some, up to a block; None if that is
-not known.
-"""
+"""Returns the clusters in which an address ever held shares up to a block; None if unknown."""
 
 _Result = TypeVar("_Result")
 
@@ -143,9 +141,8 @@ class ChainReader:
         return await self._latest.get()
 
     async def since(self, block: int) -> BlockReader:
-        """The newest final block, or the newest of all if the final one is before `block`: a
-        visitor's transaction is in it.
-        """
+        """The newest final block. If that is before `block`, which has a visitor's transaction, the
+        newest block of all."""
         reading = await self.latest()
         # The first reading of the newest block may have begun for another visitor, before `block`.
         for _ in range(2):
@@ -158,7 +155,7 @@ class ChainReader:
         return await self._read(await self._client.block(), held)
 
     async def _held_until(self, owner: Address, block: Block) -> set[ClusterId] | None:
-        """`held` knows only final blocks. The events of later ones name the other clusters."""
+        """Combine `held`, which knows only final blocks, with the events of later blocks."""
         assert self._held is not None
         assert self._last is not None, "`since` has read a final block"
         final = self._last.block
@@ -183,7 +180,7 @@ class ChainReader:
             if self._last.block == block:
                 return self._last
             if block.number <= self._last.block.number:
-                # A local chain that was started again, or a node that is behind.
+                # A local chain was restarted, or the node is behind.
                 self._contracts.forget()
                 self._blocks = KeyedCache(self._client.block, MAX_BLOCKS)
         self._last = await self._read(block, self._held)
@@ -200,9 +197,8 @@ class ChainReader:
 
 @dataclass(eq=False)
 class BlockReader:
-    """Reads the contracts at one final block: each thing when it is first asked for, once for all
-    visitors. All methods raise the errors of `ChainClient.request`.
-    """
+    """Reads the contracts at one final block, on demand, and caches the results for all visitors.
+    All methods raise the errors of `ChainClient.request`."""
 
     _contracts: _Contracts
     block: Block
@@ -229,7 +225,7 @@ class BlockReader:
         return await map_concurrently(self._cluster, wanted, _PARALLEL_CLUSTERS)
 
     async def by_id(self, cluster_ids: Iterable[int]) -> dict[int, ClusterReading]:
-        """These clusters. Raises UnknownCluster."""
+        """Read the clusters with these ids. Raises UnknownCluster."""
         found = await map_concurrently(self.cluster, sorted(set(cluster_ids)), _PARALLEL_CLUSTERS)
         return {cluster.id: cluster for cluster in found}
 
@@ -279,21 +275,21 @@ class BlockReader:
 
 
 class _Contracts:
-    """The contracts of a deployment, and what never changes in them."""
+    """The contracts of a deployment, with a cache of their immutable values."""
 
     def __init__(self, platform: Platform) -> None:
         self.registry = platform.registry
         self.oracle = platform.oracle
         self.waterfall = platform.waterfall
         self._platform = platform
-        # With the first block in which they were found.
+        # Each share's address, and the first block in which it was found.
         self._shares: dict[ClusterId, tuple[Address, int]] = {}
         self._names: dict[Address, tuple[str, str]] = {}
         start = platform.block_of("ClusterRegistry")
         self._registered = FollowedEvents(self.registry, ["ShareRegistered"], start)
 
     def forget(self) -> None:
-        """Read everything again: it may be another chain."""
+        """Clear the cache, because the node may now serve another chain."""
         self._shares, self._names = {}, {}
 
     async def read_cluster(self, cluster_id: ClusterId, block: Block) -> ClusterReading:
@@ -379,14 +375,13 @@ async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
 
 
 def news_of_cluster(reading: ClusterReading) -> ClusterReading:
-    """The reading without what changes from second to second."""
+    """The reading without the values that change every second."""
     share = reading.share and _news_of_share(reading.share)
     return replace(reading, income=replace(reading.income, operator_shortfall=0), share=share)
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """The parts of a holding whose change is news: not its growing income, or its cluster's
-    GPUs."""
+    """The parts of a holding that trigger an update: not its growing income or its GPUs."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

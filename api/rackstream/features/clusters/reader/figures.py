@@ -155,7 +155,7 @@ class ClusterPage:
 
     @property
     def is_earning(self) -> bool:
-        """Whether it went live, so that there can be income and reports."""
+        """Whether the cluster went live, so that it can have income and reports."""
         return self.reading.registered.status >= ClusterStatus.LIVE
 
     @cached_property
@@ -189,5 +189,5 @@ class ClusterPage:
 
 
 async def cluster_page(reading: BlockReader, cluster_id: int) -> ClusterPage:
-    """Raises UnknownCluster."""
+    """Read a cluster and derive its figures. Raises UnknownCluster."""
     return ClusterPage(await reading.cluster(cluster_id), reading.block.time)

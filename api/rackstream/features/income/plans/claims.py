@@ -27,13 +27,13 @@ from rackstream.formatting import CENT, dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
 
 MAX_CLAIMS: Final = 32
-"""Clusters claimed in one transaction. The limit of HolderDesk is twice as high."""
+"""The maximum number of clusters claimed in one transaction: half of HolderDesk's limit."""
 
 MAX_CLUSTERS: Final = 1_000
-"""Clusters in one request."""
+"""The maximum number of clusters in one request."""
 
 _PARALLEL_CLAIMS: Final = 4
-"""Simulated claims at a time. Each is a request of its own."""
+"""The number of claims simulated concurrently. Each needs a request of its own."""
 
 _PARALLEL_CALLS: Final = 256
 _NOTHING: Final = "ClusterShare_NothingToClaim"

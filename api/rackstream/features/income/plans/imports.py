@@ -1,7 +1,7 @@
 """Plans the payment of a statement's lines.
 
-The contract accepts a reference twice. Two imports at the same moment pay a line once all the same:
-one account imports for a cluster, and each of its payments is bound to a nonce.
+The contract accepts a reference twice. Concurrent imports still pay each line only once: a single
+account imports for a cluster, and each of its payments is bound to a nonce.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Plans what goes into a cluster's waterfall and proceeds, and what its officers take out."""
+"""Plans payments into a cluster's waterfall and proceeds, and its officers' withdrawals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Finds the lines of a statement that are paid. The chain alone says so, by a reference's hash.
+"""Finds the lines of a statement that are already paid, by their references' hashes on chain.
 
 A line may have been paid under another reference: in another letter case, from another export, or
 from the column that release 0.4.0 chose. It is then not paid again.
@@ -75,8 +75,9 @@ def compare(
     top_up: bool = False,
     new: Collection[str] = (),
 ) -> Comparison:
-    """With `top_up`, a line that has grown is due the rest. The lines `new` were paid under no
-    other reference. Raises Conflict if several lines match one payment."""
+    """Compare lines with payments. `top_up` pays the increase of a line that has grown. Lines in
+    `new` are not matched with other references. Raises Conflict if several lines match one
+    payment."""
 
     def of(reference: str) -> Paid:
         return payments.get(line_id(reference), Paid())
@@ -116,7 +117,7 @@ def compare(
 def _renamed(
     lines: Sequence[Line], payments: Mapping[bytes, Paid], new: Collection[str]
 ) -> dict[str, str]:
-    """For lines that are unpaid under their own reference, another one that has a payment."""
+    """Map each unpaid line to another reference under which it was paid, if there is one."""
     own = {line.reference for line in lines}
     matched: dict[str, str] = {}
     for line in lines:

@@ -16,8 +16,8 @@ from rackstream.tables.columns import Column, name_and_unit
 
 
 class Kind(Enum):
-    """OUTGOING is negative however it is written, ADJUSTMENT has its sign. Both are deducted from
-    the line that they name. OTHER changes no line. UNKNOWN stops the import."""
+    """The kind of a row. OUTGOING is always negative, and ADJUSTMENT keeps its sign. Both are
+    deducted from the line that they name. OTHER changes no line. UNKNOWN stops the import."""
 
     INCOME = auto()
     OUTGOING = auto()
@@ -160,7 +160,7 @@ ANY_TABLE: Final = Format(
     kinds={
         Kind.OTHER: "bill|expense|withdrawal|ausgabe",
         Kind.OUTGOING: f"d|out|fees?|credit (note|memo)|{DEBIT}",
-        # The exceptions are ways in which customers pay.
+        # The excluded phrases are payment methods of customers.
         Kind.UNKNOWN: "(?!(bank|wire|ach|sepa) transfer$|direct debit$|debit card$)"
         r".*\b(transfer|deposit|payout|top ?up|loan|interest|adjustment|hold|release|reversal"
         rf"|estimate|quote|owner|capital|purchase|{DEBIT})\b.*",
@@ -224,7 +224,7 @@ FORMATS: Final = (
 
 
 def required_columns() -> list[Column]:
-    """Date, amount and reference by the names of all formats, which finds a file's header."""
+    """The date, amount and reference columns with the names of all formats, to find a header."""
     columns = zip(*(one.columns[: len(REQUIRED)] for one in (ANY_TABLE, *FORMATS)), strict=True)
     return [
         replace(same[0], names=tuple(dict.fromkeys(name for one in same for name in one.names)))
@@ -247,8 +247,8 @@ def words(text: str) -> str:
 
 
 def _spellings(names: str) -> tuple[str, ...]:
-    """Each name also as `table_lines` reads it from a file in Windows' code page, and with
-    accents apart from their letters."""
+    """Add each name's variants: as `table_lines` reads it from Windows' code page, and with
+    decomposed accents."""
     listed = [name for name in names.split("|") if name]
     legacy = (name.encode("cp1252").decode(errors="surrogateescape") for name in listed)
     return tuple(dict.fromkeys((*listed, *legacy, *(normalize("NFD", name) for name in listed))))

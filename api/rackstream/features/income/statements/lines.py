@@ -1,4 +1,4 @@
-"""The lines of a statement, and an account of the money that is not in them."""
+"""The lines of a statement, and a summary of the amounts that were left out."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ _MONEY: Final = re.compile(r"\b(refunds?|fees?|commission|tax|vat|gst|debit|unpa
 """The names of columns that can lower an amount."""
 
 _REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IGNORECASE)
-"""The reasons of outgoing rows that may belong to a line, unlike a debit or a general fee."""
+"""Matches outgoing rows that may refund a line, as opposed to debits and general fees."""
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,7 @@ class TableReader:
         self.summary.notes += ["The amounts are in cents."] if is_in_cents else []
 
     def _is_used(self, key: str) -> bool:
-        """Open balance, fee and tax are deducted only from an amount that includes them."""
+        """Whether a column is used. Balance, fee and tax count only if the amount includes them."""
         rows, amount = self._rows, self._rows.place("amount")
         if key not in ("paid", "open", "fee", "tax") or key in rows.layout.columns:
             return key != "former"
@@ -123,7 +123,7 @@ class TableReader:
         return lines
 
     def _entries(self) -> list[Entry]:
-        """The rows. Notes the columns that are not used, but have amounts that could matter."""
+        """Classify the rows, and note unused columns whose amounts could matter."""
         rows, found, unused = self._rows, [], dict[str, None]()
         names = rows.other_columns() if self._form is ANY_TABLE else {}
         if "amount" in rows.layout.columns or not rows.place("amount").is_named(["net"]):
@@ -150,11 +150,11 @@ class TableReader:
         return found
 
     def _amounts(self, key: str, found: Sequence[Entry]) -> dict[int, int]:
-        """A column's amounts by row. Those of rows that change no line may be unreadable."""
+        """Parse a column's amounts by row. Rows that affect no line may have invalid ones."""
 
         def parsed(cells: list[tuple[int, str]]) -> dict[int, int]:
             layout, marks = self._rows.layout, {decimal_mark(text) for _, text in cells}
-            # In an export, a comma is no slip of the hand.
+            # A program wrote this export, so its decimal commas are not typing errors.
             if self._form is not ANY_TABLE and marks == {","}:
                 layout = replace(layout, decimal_mark=",")
             amounts = parse_amounts(cells, key, self._rows.separator, layout)
@@ -176,8 +176,8 @@ class TableReader:
         return amounts
 
     def _without_totals(self, found: Sequence[Entry], amounts: Mapping[int, int]) -> list[Entry]:
-        """A row with a total's label is one if it adds up the rows above, or those since the last
-        total. A customer may be called Total too."""
+        """Drop rows that are labelled as totals and equal the sum of all rows above, or of those
+        since the last total. The label is not enough: a customer may be called Total."""
         kept: list[Entry] = []
         signed = [0]
         start = 0
@@ -221,7 +221,8 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Payment APIs write whole cents, Unix times, and the currency in lower case."""
+        """Refuse amounts that may be cents: payment APIs use Unix times and lower-case
+        currencies."""
         place = self._rows.place("amount")
         if (
             self._divisor == 1
@@ -349,8 +350,8 @@ def _reference(text: str, row: int) -> str:
 
 
 def _spelled(text: str) -> str:
-    """One spelling for a reference, whatever a spreadsheet has done to it. Paid lines are found by
-    it, so it must never change."""
+    """Normalise a reference that a spreadsheet may have reformatted. Paid lines are found by the
+    result, so this function must never change."""
     text = re.sub(r"""^'|^="(.*)"$""", r"\1", text)
     number = re.fullmatch(r"0*(\d+)(?:[.,]0+)?", text)
     return number[1] if number else text

@@ -68,8 +68,10 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
 
 
 def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[int]) -> list[Line]:
-    """The file has sums by day and sums by machine, but no day of one machine among several. Its
-    days are the whole host's, also if `--machine_id` has left other machines out."""
+    """Build the lines from sums by day and sums by machine; the file never combines the two.
+
+    Its daily sums cover the whole host, even if `--machine_id` has left other machines out.
+    """
     totals = sum(by_day.values()), sum(by_machine.values())
     unlisted, slack = totals[0] - totals[1], CENT * (len(by_day) + len(by_machine))
     single_days = f"Save one file for each day: {_COMMAND}"

@@ -19,7 +19,7 @@ from rackstream.features.leases.contract import LeaseOffer, Leases
 from rackstream.types import Address, ClusterId, Digest, Epoch
 
 OFFER_ID_DIGITS: Final = 12
-"""The digits of an offer's id that are shown, and required to name it."""
+"""The number of digits of an offer's id that are shown, and that users must type."""
 
 LEASE_EVENTS: Final = (
     "OfferPosted",
@@ -77,7 +77,7 @@ class LeaseBook:
     owed_usd6: dict[Address, int] = field(default_factory=dict)
 
     def lease(self, lease_id: int) -> GpuLease:
-        """Raises UnknownLease."""
+        """The lease with this id. Raises UnknownLease."""
         if lease_id not in self.leases:
             raise UnknownLease(lease_id, len(self.leases))
         return self.leases[lease_id]
@@ -157,7 +157,7 @@ class LeaseBook:
             case "RefundDeferred":
                 self.owed_usd6[fields["holder"]] = fields["owedUsd6"]
             case "RefundPaid":
-                # A part can still wait for a wallet's recovery.
+                # Part of the refund can remain owed until a wallet is recovered.
                 if left := self.owed_usd6.pop(fields["holder"]) - fields["amountUsd6"]:
                     self.owed_usd6[fields["holder"]] = left
             case _:

@@ -13,7 +13,7 @@ from rackstream.types import Address
 
 
 class LeaseCache:
-    """A deployment without the contract has no leases. Raises Unavailable or ChainError."""
+    """Caches leases by block; empty without the contract. Raises Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
         self._leases = LeaseReader(platform)

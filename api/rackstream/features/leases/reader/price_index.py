@@ -40,7 +40,7 @@ METHOD: Final = (
 
 @dataclass(frozen=True, slots=True)
 class IndexedLease:
-    """A new lease as the index sees it. `block` has its `Rented` event."""
+    """A lease that counts for the index. `block` has its `Rented` event."""
 
     lease_id: int
     block: int
@@ -74,7 +74,7 @@ class GpuPrice:
 
     @property
     def median_usd6(self) -> int | None:
-        """None if there are too few leases or lessees, or if too little rent stands behind it."""
+        """The median price; None if there are too few leases or lessees, or too little rent."""
         counted, total = self.counted, self.gpu_hours
         if len(counted) < MIN_LEASES or self.lessees < MIN_LESSEES:
             return None

@@ -47,7 +47,7 @@ class AgreedStatement:
 
 
 class _StatementPoll:
-    """The answers to one question."""
+    """The reporters' answers to one request for a statement."""
 
     def __init__(self, reporters: Collection[Address]) -> None:
         self.reporters = reporters
@@ -62,7 +62,7 @@ class _StatementPoll:
         return None
 
     def shorter_ends(self) -> list[Epoch]:
-        """The ends that a quorum has reached and somebody has exceeded, latest first."""
+        """The end epochs that a quorum has reached and some reporter has exceeded, latest first."""
         reached = {
             signer: statement.until_epoch
             for statement, signers in self.signed.items()
@@ -118,7 +118,7 @@ class StatementCollector:
         return poll
 
     def _count(self, poll: _StatementPoll, lease: GpuLease, answer: object) -> str:
-        """Add an answer to the poll; returns it in words."""
+        """Add an answer to the poll, and return a description of it."""
         statement, signature = parse_signed_statement(answer)
         signer = recover(statement.message(self._domain).digest, signature)
         if signer not in poll.reporters:

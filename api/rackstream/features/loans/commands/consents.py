@@ -97,7 +97,7 @@ async def list_calls(run: Run, cluster_id: int) -> None:
 
 
 def request_options(function: Function) -> Function:
-    """The changes that an office can request; `requested_call` takes their values."""
+    """Add an option for each change that an office can request; see `requested_call`."""
     changes: tuple[tuple[str, click.ParamType, str], ...] = (
         ("--sponsor", Wallet(), "Name another sponsor."),
         ("--payee", Wallet(), "Pay somebody else for the hardware."),

@@ -134,7 +134,7 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
 
 
 def _term_options(function: Function) -> Function:
-    """The terms that `propose` and `refinance` share."""
+    """Add the options for loan terms that `propose` and `refinance` share."""
     options = (
         click.option(
             "--rate-bps",

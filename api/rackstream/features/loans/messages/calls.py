@@ -48,7 +48,7 @@ _OFFICE_NAMES: Final = {
     Office.LEAD_AGENT: "the lenders' lead agent",
     Office.HOLDERS: "the holders",
 }
-"""The offices' names in the terminal, where the offices are the readers."""
+"""The offices' names in the terminal, which the officers themselves read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +80,7 @@ def describe_call(
 
 
 def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:
-    """None unless the call changes the holding rules of one of these loans."""
+    """The title of a call that changes one of these loans' holding rules; otherwise None."""
     functions = contract_abi("IdentityRegistry").functions
     try:
         found = functions["scheduleLimits"].decode_arguments(data)
@@ -152,7 +152,7 @@ def _postpone(_: int, deliver_by: int) -> DescribedCall:
 
 
 def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | None:
-    """None if the facility refuses the table."""
+    """Describe a call that opens a loan; None if the facility would refuse its schedule."""
     principal, rate, lend_until, grace, payee, agent = terms
     points = (BPS, *table)
     if not table or table[-1] or any(after > before for before, after in pairwise(points)):

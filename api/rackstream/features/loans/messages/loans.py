@@ -76,7 +76,7 @@ class LoanPage:
 
     @property
     def paid_usd6(self) -> int:
-        """Paid to the lenders so far, by the waterfall and by others."""
+        """The total paid to the lenders so far, by the waterfall and by others."""
         return self.reading.assigned_usd6 + self.reading.state.repaid_usd6
 
 
@@ -173,12 +173,12 @@ def describe_lateness(loan: LoanReading) -> str:
 
 
 def multiple(bps: int | None) -> str:
-    """A ratio such as 2.03×, rounded down; a dash if there is none."""
+    """Format a ratio such as 2.03×, rounded down; a dash if there is none."""
     return "–" if bps is None else f"{bps // BPS}.{bps % BPS // 100:02d}×"
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """A lender's Deposit, ServiceBooked or LenderPaid in words."""
+    """Describe a Deposit, ServiceBooked or LenderPaid event to the lender."""
     fields = event.fields
     if event.name == "ServiceBooked":
         return f"{dollars(fields['amountUsd6'])} was divided among the lenders."

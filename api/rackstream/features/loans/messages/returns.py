@@ -1,4 +1,4 @@
-"""What a deposit to a loan brings back, if the loan keeps to its table."""
+"""Computes the return on a deposit to a loan that is repaid on schedule."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from rackstream.types import BPS
 
 
 def back_usd6(loan: LoanReading, usd6: int) -> int:
-    """Principal and interest, without the interest until repayment begins."""
+    """The principal and interest repaid, without the interest before repayment begins."""
     service = replace(loan.service, lent_usd6=usd6)
     return sum(instalment.amount_usd6 for instalment in service.instalments())
 

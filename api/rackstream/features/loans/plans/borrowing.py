@@ -30,7 +30,7 @@ from rackstream.formatting import SECONDS_A_DAY, UNIT, dollars, percent, price
 from rackstream.types import BPS, Address, ClusterId
 
 _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
-"""A debt grows by the second. A round principal gives the same call when a command is repeated."""
+"""The principal is rounded to this step, so that a repeated command gives the same call."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
 """The shortest term for a cluster that has not yet had 30 days to show its income."""

@@ -49,7 +49,7 @@ class VehicleCall:
         return keccak256(encoded[4:])
 
     def arguments(self, contract: str, function: str) -> tuple[Any, ...] | None:
-        """None unless the data is a valid call of this function."""
+        """Decode the call's arguments; None unless it is a valid call of this function."""
         try:
             return contract_abi(contract).functions[function].decode_arguments(self.data)
         except UndecodableAnswer:
@@ -81,7 +81,7 @@ async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> 
 
 
 async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> VehicleCall:
-    """Somebody else is paid for the hardware. Raises Conflict if the Vehicle would never do so."""
+    """The call that changes the hardware's payee. Raises Conflict if the Vehicle would refuse."""
     vehicle = await vehicle_of(platform, cluster_id)
     if await keeps_promises(vehicle) and await vehicle.test_ends_with():
         raise Conflict(f"cluster {cluster_id} is live, so its supplier cannot be replaced")
@@ -89,14 +89,14 @@ async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> Vehi
 
 
 async def later_delivery(platform: Platform, cluster_id: int, deliver_by: int) -> VehicleCall:
-    """The cluster may go live later."""
+    """The call that postpones the delivery date."""
     return VehicleCall.to(platform.contract("Offering"), "postpone", cluster_id, deliver_by)
 
 
 async def appointment(
     platform: Platform, cluster_id: int, account: Address, power: int
 ) -> VehicleCall:
-    """One more operator or transfer agent."""
+    """The call that appoints another operator or transfer agent."""
     role = roles.over(power, cluster_id)
     return VehicleCall.to(platform.authority, "grantRole", role, account, 0)
 
@@ -104,7 +104,7 @@ async def appointment(
 async def dismissal(
     platform: Platform, cluster_id: int, account: Address, power: int
 ) -> VehicleCall:
-    """An operator or transfer agent loses its role. Raises NotFound if it has none."""
+    """The call that dismisses an operator or transfer agent. Raises NotFound if it is neither."""
     role = roles.over(power, cluster_id)
     if not await platform.authority.has_role(role, account):
         raise NotFound(f"{account} is not {roles.name_of(role)}", value=account)
@@ -112,7 +112,7 @@ async def dismissal(
 
 
 async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address) -> VehicleCall:
-    """`agent` replaces the longest-serving transfer agent, or fills the empty seat."""
+    """The call that makes `agent` transfer agent, in place of the longest-serving one if any."""
     vehicle = await vehicle_of(platform, cluster_id)
     if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
         raise Conflict(
@@ -124,7 +124,7 @@ async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address
 
 
 async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: int) -> VehicleCall:
-    """The cluster's open forced transfers up to this order are cancelled."""
+    """The call that cancels the cluster's open forced transfers up to this order."""
     _require_safeguards(platform, "only trustee and transfer agent can cancel an order")
     order = await read_order(platform, order_id)
     if (order.cluster_id, order.kind) != (cluster_id, OrderKind.FORCED_TRANSFER):
@@ -155,7 +155,7 @@ def _require_safeguards(platform: Platform, instead: str) -> None:
 
 
 async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> VehicleCall:
-    """A blocked loan takes deposits again, and its vault shares can be transferred."""
+    """The call that lets a blocked loan take deposits and transfer vault shares again."""
     facility = await facility_of(await vehicle_of(platform, cluster_id), rank)
     return await _loan_limit(platform, facility, 0)
 

@@ -12,7 +12,7 @@ from rackstream.types import ClusterId
 async def country_exclusions(
     platform: Platform, cluster_id: int, call: VehicleCall
 ) -> list[VehicleCall]:
-    """If `call` opens such a loan: the calls that are still needed to exclude these countries."""
+    """The calls still needed to exclude the share's countries from a loan that `call` opens."""
     if call.arguments("Facility", "open") is None:
         return []
     reader = OfferingReader(platform)

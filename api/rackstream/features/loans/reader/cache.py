@@ -14,7 +14,7 @@ from rackstream.types import ClusterId
 
 
 class LoanCache:
-    """Reads once for each block. Its methods raise UnknownCluster, Unavailable or ChainError."""
+    """Caches loans by block. Its methods raise UnknownCluster, Unavailable or ChainError."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform

@@ -38,7 +38,7 @@ _INDEX_FRACTION_BITS: Final = 72
 """Facility.INDEX_FRACTION_BITS."""
 
 _MIN_SECONDS: Final = 86_400
-"""A shorter time says nothing about coverage."""
+"""The shortest time over which coverage is computed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +66,8 @@ class LoanReading:
 
     @property
     def late_days(self) -> int:
-        """A loan is late from one day on. Interest falls due by the second, so a sound loan is a
-        little behind between distributions."""
+        """The whole days by which the loan is late. Interest falls due by the second, so even a
+        sound loan is slightly behind between distributions."""
         return self.late_seconds // SECONDS_A_DAY
 
 
@@ -87,7 +87,7 @@ class Coverage:
 
     @property
     def is_full_period(self) -> bool:
-        """Whether it covers a whole period, so that the ratio can be held against a covenant."""
+        """Whether this spans a whole period, so that the ratio can be compared with a covenant."""
         return self.until - self.since >= PERIOD_SECONDS
 
 
@@ -135,7 +135,7 @@ class LoansReading:
 
 
 class LoanReader:
-    """Reads the loans of a deployment. Without an Offering there are none of this kind."""
+    """Reads the loans of Vehicles. A deployment without an Offering has none."""
 
     def __init__(self, platform: Platform) -> None:
         self._registry = platform.registry
@@ -184,7 +184,7 @@ class LoanReader:
             age_seconds=block.time - epoch_start(Epoch(first)) if first else 0,
             life_seconds=spec.depreciation_life_seconds,
         )
-        # As `Collateral.lendableDown`.
+        # The same calculation as `Collateral.lendableDown`.
         unsold = hardware.price_paid_usd6 - financing.shares_sold_usd6
         unpaid = unsold * accepted // (hardware.planned_gpus or 1) - financing.lent_usd6
         has_vote, promises = await self._offerings.rules(vehicle, at)
@@ -202,7 +202,7 @@ class LoanReader:
         )
 
     async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
-        """The most that loans can still bring for hardware. A spare one only refinances."""
+        """The amount that loans can still lend for hardware. Spare loans only refinance."""
         limits, usd6 = await self._offerings.loan_limits(vehicle.address), 0
         for loan in loans:
             state, limit = loan.state, limits[loan.address]
@@ -268,7 +268,7 @@ class LoanReader:
         )
 
     async def _table_of(self, facility: Facility, at: int) -> tuple[int, ...]:
-        """The table of the last `open`; empty before."""
+        """The repayment schedule from the last `open`; empty if the loan was never opened."""
         events = self._opened.setdefault(
             facility.address, FollowedEvents(facility, ["LoanOpened"], self._start)
         )
@@ -361,7 +361,7 @@ async def read_lent(
     )
     assigned = sum(tranche.assigned_usd6 for tranche in tranches if tranche.address == loan)
     if unbooked := max(assigned - state.booked_usd6, 0):
-        # As `Facility._divide` does.
+        # The same calculation as `Facility._divide`.
         earned += shares * (((unbooked << _INDEX_FRACTION_BITS) + state.remainder) // supply)
     owed, claimable = await facility.owed_usd6(shares, block=at), earned >> _INDEX_FRACTION_BITS
     return LentReading(cluster_id, loan, name, owed, claimable, claimed, shares, unbooked)

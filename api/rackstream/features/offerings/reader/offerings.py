@@ -148,7 +148,7 @@ class OfferingReader:
 
     @cached()
     async def loan_limits(self, vehicle: Address) -> dict[Address, LoanLimits]:
-        """As `read_loan_limits`. They never change."""
+        """The limits of a Vehicle's loans, which never change."""
         return await read_loan_limits(Vehicle(self._platform.client, vehicle))
 
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
@@ -192,14 +192,14 @@ class OfferingReader:
 
     @cached()
     async def _forecast(self, tx_hash: bytes, block: int) -> Forecast | None:
-        """The forecast is in the data of the transaction that fixed the terms."""
+        """Read the forecast from the data of the transaction that fixed the terms."""
         with suppress(HistoryMissing, InvalidInput):
             if sent := await past_transaction(self._platform.client, to_hex(tx_hash), block):
                 return Forecast.find(bytes.fromhex(sent["input"][2:]))
         return None
 
     async def constitution(self, cluster_id: ClusterId, block: int) -> DecodedEvent:
-        """The charter is only in this event, which the Vehicle emits when it offers the shares."""
+        """The event that a Vehicle emits when it offers shares. It is the charter's only record."""
         for offer in await self._offers.until(block) if self._offers else ():
             if offer.fields["clusterId"] == cluster_id:
                 return await self._constitution(offer.fields["vehicle"], offer.log)
@@ -293,9 +293,9 @@ class OfferingCache:
 
 
 async def unless_broken(reading: Awaitable[_Read | None], cluster_id: ClusterId) -> _Read | None:
-    """The reading; None if a contract of the cluster cannot be read.
+    """Await a reading; None if a contract of the cluster cannot be read.
 
-    A Vehicle is its sponsor's. A broken one must not affect other clusters.
+    Sponsors deploy their own Vehicles, and a broken one must not affect other clusters.
     """
     try:
         return await reading

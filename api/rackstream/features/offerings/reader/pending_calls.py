@@ -24,7 +24,7 @@ _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
 
 WITHOUT_HOLDERS: Final = frozenset({CallKind.OTHER, CallKind.DISMISS_OPERATOR})
-"""The kinds of call that need no yes. In release 0.4.0, only the next ones waited for holders."""
+"""Calls that need no consent of the holders. In release 0.4.0, only `_NEED_HOLDERS` did."""
 _NEED_HOLDERS: Final = frozenset(
     {
         CallKind.APPOINT_OPERATOR,
@@ -49,10 +49,10 @@ _HOLDERS_ALONE: Final = frozenset(
 class PendingCall:
     """A call that the Vehicle would send to `target`. `consents` are those that count now.
 
-    `ready_at` is the Unix second from which anybody can have it made; None while an office that
-    must agree has not, or one objects. If it is set, the offices in `waits_for` are silent, and are
-    passed then. `kind` is None if the Vehicle is older than the holders' vote. If it
-    `keeps_promises`, only the sponsor's silence is passed.
+    `ready_at` is the Unix second from which anybody can execute it; None while a required consent
+    is missing, or an office objects. If it is set, the offices in `waits_for` have not answered,
+    and the call then proceeds without them. With `keeps_promises`, only the sponsor can be skipped
+    like this. `kind` is None if the Vehicle is older than the holders' vote.
     """
 
     id: bytes
@@ -66,7 +66,7 @@ class PendingCall:
 
     @property
     def is_proposed_sale(self) -> bool:
-        """Whether this is a sale that the holders' silence would let through."""
+        """Whether this is a sale that proceeds unless the holders object."""
         is_agreed = not self.keeps_promises and any(said.agreed for said in self.consents.values())
         return self.kind is CallKind.WIND_UP and is_agreed and Office.HOLDERS not in self.consents
 
@@ -95,7 +95,7 @@ def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
 
 
 class PendingCallReader:
-    """Finds the pending calls of Vehicles. They are named in events alone."""
+    """Finds the pending calls of Vehicles in events. No view lists them."""
 
     def __init__(self, platform: Platform) -> None:
         self._start = first_block(platform)

@@ -42,7 +42,7 @@ async def read_terms(platform: Platform, offering: OfferingReading) -> list[Term
 
 
 def require_prospectus(path: Path, offering: OfferingReading) -> None:
-    """Raises Incoherent unless the file is the offering's prospectus."""
+    """Raise Incoherent unless the file is the offering's prospectus."""
     found, expected = sha256_of(path).hex(), offering.terms.prospectus.hex()
     if found != expected:
         raise Incoherent(

@@ -101,7 +101,7 @@ async def _outlook(
     amount_usd6: int,
     units: int,
 ) -> str:
-    """Compares the income with the interest, and the auction's start with the last trade."""
+    """Warnings that compare income with interest, and the auction's start with the last trade."""
     client, terms = context.contract.client, offer.terms
     value = await context.reader.values.read(loan.cluster_id, await client.block())
     assert value is not None, "the borrower has shares"
@@ -156,13 +156,13 @@ async def _shares_to_add(
 async def plan_repayment(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
-    """Repay `amount_usd6`; if None, or if less is owed, all."""
+    """Repay `amount_usd6`, at most the debt. None repays the whole loan."""
     position = await context.position(loan)
     debt, stored = position.debt_usd6, position.stored
     if not debt:
         raise ShareLoanRefused(words.NO_DEBT, value=loan.borrower)
     if amount_usd6 is None or amount_usd6 >= debt:
-        # The contract takes only what is owed. A day's interest lets the transaction wait.
+        # The contract takes only what is owed. Allow a day's interest in case mining is slow.
         due, max_usd6 = debt, debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
         text = f"You repay the whole loan: {price(debt)}, and the interest until it is confirmed."
     else:

@@ -41,7 +41,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
             return f"The shares cost {price(cost)}, and you have {price(held)}."
         return None
 
-    # The shares for sale grow with the interest. Without a margin, a speck of debt would be left.
+    # The shares for sale grow with the interest. Without a margin, a tiny debt would remain.
     max_units = min(units, _with_margin(position.shares_for_sale))
     units = min(units, position.shares_for_sale)
     if reason := await obstacle(units):
@@ -85,12 +85,12 @@ def _not_for_sale(position: LoanPosition) -> str | None:
 
 
 def _max_price(position: LoanPosition) -> int:
-    """The floor rises with the interest."""
+    """The highest price to accept. It allows for the floor, which rises with the interest."""
     return max(position.price_usd6, _with_margin(position.floor_usd6))
 
 
 def _with_margin(value: int) -> int:
-    """0.1 % more: the interest of eight hours at the highest rate."""
+    """Add 0.1 %, which is the interest of eight hours at the highest rate."""
     return value + value // 1_000 + 1
 
 

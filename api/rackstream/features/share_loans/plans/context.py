@@ -1,4 +1,4 @@
-"""The common ground of all planners of loans: contracts, one moment of the chain, simulation."""
+"""Shared state of the loan planners: the contracts, one moment of the chain, and simulation."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True)
 class ShareLoanContext:
-    """ShareLoans as the next transaction of `account` would find it. It sends nothing.
+    """The state of ShareLoans that the next transaction of `account` would see.
 
     Its methods, and the planners that take it, raise ShareLoanRefused.
     """
@@ -43,7 +43,7 @@ class ShareLoanContext:
     async def open(
         cls, platform: Platform, account: Address, reader: ShareLoanReader | None = None
     ) -> ShareLoanContext:
-        """Raises NotFound if the deployment has no ShareLoans."""
+        """Read the context. Raises NotFound if the deployment has no ShareLoans."""
         reader = reader or ShareLoanReader(platform)
         if reader.contract is None:
             raise NotFound(
@@ -55,7 +55,7 @@ class ShareLoanContext:
         return cls(account, platform, reader.contract, reader, moment, book)
 
     async def share_of(self, cluster_id: int) -> ClusterShare:
-        """Raises UnknownCluster."""
+        """A cluster's share. Raises UnknownCluster."""
         share = (await self.platform.cluster(cluster_id)).share
         if share is None:
             raise ShareLoanRefused("The cluster has no shares yet.", value=cluster_id)
@@ -93,7 +93,7 @@ class ShareLoanContext:
         return await self.reader.position(self.book.loans[loan], self.moment)
 
     async def why_not(self, cluster_id: int, sender: Address, to: Address, units: int) -> str:
-        """As `HolderDesk.whyNot`."""
+        """The reason why a transfer would be refused, from `HolderDesk.whyNot`."""
         holder_desk = self.platform.get(HolderDesk)
         return str(
             await holder_desk.read("whyNot", cluster_id, sender, to, units, block=NEXT_BLOCK)
@@ -104,10 +104,10 @@ class ShareLoanContext:
             raise ShareLoanRefused(words.BLOCKED if reason == BLOCKED else reason)
 
     async def dollar_approval(self, amount_usd6: int, margin_usd6: int = 0) -> Step | None:
-        """An account has one allowance for all its loans. It must also cover the open offers.
+        """Plan the approval of dollars. One allowance covers an account's loans and open offers.
 
-        `margin_usd6` of the amount are for interest that has not accrued yet. Half of that is
-        enough: otherwise a plan that is made again after its approval would need another one.
+        `margin_usd6` of the amount is for future interest. An allowance with half of that margin is
+        accepted: otherwise a plan that is rebuilt after its approval would need another one.
         """
         offers = self.book.open_offers(self.moment.time)
         offered = sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
@@ -137,8 +137,8 @@ class ShareLoanContext:
     async def simulate(
         self, function: str, *arguments: object, until: tuple[str, ...] = ()
     ) -> ContractReverted | None:
-        """Passes if the call does, or if it gets as far as one of the errors `until`, and returns
-        that error."""
+        """Simulate a call. If it reverts with an error in `until`, return that error. Any other
+        error raises ShareLoanRefused."""
         contract = self.contract
         data = contract.encode(function, *arguments)
         try:

@@ -101,7 +101,7 @@ async def plan_cancel(context: ShareLoanContext, offer_id: str) -> Plan:
 
 
 async def plan_call(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
-    """Give notice."""
+    """Call a loan: give the borrower notice to repay it."""
     position = await context.position(loan)
     terms, now = position.history.offer.terms, context.moment.time
     text = (
@@ -149,7 +149,7 @@ async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: 
 
 
 async def plan_owed_payment(context: ShareLoanContext, lender: Address) -> Plan:
-    """Pay what the stablecoin refused before."""
+    """Pay a lender the repayments that the stablecoin refused before."""
     await context.require_payable(lender)
     owed = price(context.book.owed_usd6.get(lender, 0))
     return await context.plan(

@@ -1,1 +1,1 @@
-"""Reads offers of loans, loans, and hints at a share's value."""
+"""Reads loan offers, loans, and estimates of a share's value."""

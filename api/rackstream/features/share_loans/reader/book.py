@@ -178,7 +178,7 @@ class ShareLoanBook:
         elif name == "PaymentDeferred":
             self.owed_usd6[fields["lender"]] = fields["owedUsd6"]
         elif name == "OwedPaid":
-            # A part can still wait for a wallet's recovery.
+            # Part of the payment can remain owed until a wallet is recovered.
             if left := self.owed_usd6.pop(fields["lender"]) - fields["amountUsd6"]:
                 self.owed_usd6[fields["lender"]] = left
         else:

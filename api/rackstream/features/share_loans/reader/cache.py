@@ -35,7 +35,7 @@ _PARALLEL: Final = 8
 
 @dataclass(frozen=True, slots=True)
 class AccountShareLoans:
-    """`borrowed` includes the loans of the investor's other wallets, such as a lost one."""
+    """An account's loans. `borrowed` includes those of its investor's other wallets."""
 
     borrowed: tuple[LoanHistory, ...] = ()
     lent: tuple[LoanHistory, ...] = ()
@@ -43,7 +43,8 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's open offers and loans. At the rate, anyone can borrow REAL_USD6."""
+    """A cluster's open offers and loans, and the lowest rate at which anyone can borrow
+    REAL_USD6."""
 
     cluster_id: ClusterId
     offers: int
@@ -84,13 +85,13 @@ class ShareLoanCache:
         return _by_urgency((loan for loan in loans if loan.id.cluster_id == cluster_id), block.time)
 
     async def loans_of(self, block: Block, account: Address) -> AccountShareLoans:
-        """Raises Busy if too many other accounts are being read."""
+        """An account's loans. Raises Busy if too many other accounts are being read."""
         if not (await self.book(block)).loans:
             return AccountShareLoans()
         return await self._account(block, account)
 
     async def position(self, block: Block, loan: ShareLoanId) -> LoanPosition | None:
-        """None if the borrower never had a loan in the cluster."""
+        """A borrower's newest loan; None if it never had one in the cluster."""
         is_known = loan in (await self.book(block)).loans
         return await self._position(block, loan) if is_known else None
 
@@ -144,11 +145,11 @@ class ShareLoanCache:
 
     @cached()
     async def value(self, block: Block, cluster_id: ClusterId) -> ShareValue | None:
-        """None if the cluster has no shares, or one of its contracts cannot be read."""
+        """A share's value; None if the cluster has no shares, or a contract cannot be read."""
         try:
             return await self.reader.values.read(cluster_id, block)
         except ChainError as error:
-            # One broken Vehicle must not take the offers and loans with it.
+            # A broken Vehicle must not hide the offers and loans.
             _log.warning("share's value left out", cluster=cluster_id, reason=error.message)
             return None
 

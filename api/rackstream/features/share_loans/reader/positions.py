@@ -34,7 +34,7 @@ _PARALLEL: Final = 8
 
 
 class ChainMoment(NamedTuple):
-    """Events are read until `block`, and the state `at` the Unix second `time`."""
+    """One moment of the chain: events up to `block`, and the state `at` the Unix second `time`."""
 
     block: int
     time: int
@@ -51,7 +51,8 @@ class ChainMoment(NamedTuple):
 
 
 class LoanPhase(StrEnum):
-    """RETIRED: the cluster is retired with debt left, which only its proceeds can repay."""
+    """A loan's phase. In RETIRED, the cluster has retired and only its proceeds can repay the
+    debt."""
 
     RUNNING = "running"
     CALLED = "called"
@@ -62,7 +63,7 @@ class LoanPhase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FundedLoanOffer:
-    """An open offer. Its maker's balance and approval cover `covered_usd6` of what is left."""
+    """An open offer. The maker's balance and approval cover `covered_usd6` of its remainder."""
 
     offer: PostedLoanOffer
     covered_usd6: int

@@ -1,4 +1,4 @@
-"""Three hints at what a share is worth, for lenders who set a limit. No contract reads them."""
+"""Three estimates of a share's value, for lenders who set a limit. No contract reads them."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class ShareValue:
 
 
 class ShareValueReader:
-    """Readings raise Unavailable or ChainError."""
+    """Reads estimates of a share's value. Raises Unavailable or ChainError."""
 
     def __init__(self, platform: Platform, offers: ShareOfferReader | None = None) -> None:
         self._client = platform.client
@@ -49,7 +49,7 @@ class ShareValueReader:
         self._waterfall = platform.waterfall
 
     async def read(self, cluster_id: ClusterId, block: Block) -> ShareValue | None:
-        """None if the cluster has no shares."""
+        """Estimate the value of a cluster's share; None if it has no shares."""
         at = block.number
         cluster = await self._registry.cluster(cluster_id, block=at)
         if cluster.share is None:
