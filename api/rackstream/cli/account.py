@@ -58,7 +58,7 @@ def import_account(alias: str, keystore: Path | None, is_json: bool) -> None:
         key = accounts.decrypt(keystore, passphrase)
     else:
         text = click.prompt("Private key", hide_input=True, err=True).strip()
-        # Raises an error that does not quote the text.
+        # This validates the key, with an error that does not quote it.
         Signer.from_hex(text)
         key = bytes.fromhex(text.removeprefix("0x"))
     _store(alias, key, is_json)

@@ -66,7 +66,7 @@ async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Cr
     for contract in (governance.covenants, governance.auction):
         name = contract.abi.name
         released = contract_releases.load(creation.release).contracts[name]
-        # Each argument is the Vehicle's own, whose view has that name.
+        # Each constructor argument is also a view of the Vehicle, with the same name.
         views = (one if one == "authority" else one.upper() for one in released.constructor)
         arguments = encode_arguments(released.inputs, [await vehicle.read(view) for view in views])
         found.append(

@@ -16,7 +16,7 @@ from rackstream.kit.cli.options import InputFile, json_option
 gpu = Noun("gpu", "Check that GPUs exist, by the reports that their chips sign.")
 
 _MAX_FILE_BYTES: Final = 256_000_000
-"""About 20,000 chips."""
+"""The file size limit, enough for about 20,000 chips."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,5 +95,5 @@ def _say_claims(
     return bool(claims)
 
 
-# The help lists it first.
+# Move `claim` to the top of the help.
 income.commands = {"claim": claim, **income.commands}

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 
 class _Entry(NamedTuple):
-    """`target` is `module:name` of a click command, or of a `main` that reads `sys.argv`. `extra`
-    is what `pip install rackstream[…]` needs for it."""
+    """A lazily imported command. `target` is `module:name` of a click command, or of a `main` that
+    reads `sys.argv`. `extra` is what `pip install rackstream[…]` needs for it."""
 
     target: str
     extra: str | None = None

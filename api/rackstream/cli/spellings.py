@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 
 class Spelling(NamedTuple):
-    """`feature` is the module in `legacy/` that declares the old command."""
+    """An old command's new spelling. `feature` is the module in `legacy/` that declares it."""
 
     feature: str
     now: str

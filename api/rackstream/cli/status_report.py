@@ -45,7 +45,7 @@ class Oracle:
 
 @dataclass(frozen=True, slots=True)
 class ClusterRow:
-    """`symbol` is None before the cluster's share is registered."""
+    """A cluster in the status report. `symbol` is None before its share is registered."""
 
     cluster_id: int
     status: ClusterStatus
@@ -64,7 +64,7 @@ class ClusterRow:
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`oracle` is None, and roles and clusters are empty, if a contract has unexpected code."""
+    """A platform's status. If a contract has unexpected code, only the contracts are listed."""
 
     chain_id: int
     record: str
@@ -78,7 +78,7 @@ class Status:
 
 
 async def read_status(platform: Platform, record: str) -> Status:
-    """Raises OtherLocalChain if none of the record's contracts exist."""
+    """Read a platform's status. Raises OtherLocalChain if none of its contracts exist."""
     deployment, released = platform.deployment, platform.deployment.released
     if await verification.is_of_another_local_chain(platform):
         raise OtherLocalChain(record, len(released))

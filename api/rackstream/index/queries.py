@@ -170,8 +170,7 @@ class IndexQueries:
 
     @asynccontextmanager
     async def together(self) -> AsyncIterator[IndexQueries]:
-        """Queries that share one transaction, and so see one state. Do not run them
-        concurrently."""
+        """Queries that share one transaction, and so see one state. Run them one at a time."""
         async with self._snapshot() as index:
             queries = copy(self)
             queries._shared = index

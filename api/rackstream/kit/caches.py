@@ -1,4 +1,4 @@
-"""Results that all visitors share, so that the nodes are asked once."""
+"""Caches that all visitors share, so that each result is read from the nodes only once."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _Method = TypeVar("_Method", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
 class Cache(Generic[_Read]):
-    """The result of `read` for all who ask within `seconds`; an error for one second."""
+    """Caches the result of `read` for `seconds`, and an error for one second."""
 
     def __init__(self, read: Callable[[], Awaitable[_Read]], seconds: float) -> None:
         self._read = read
@@ -47,7 +47,7 @@ class Cache(Generic[_Read]):
         return await asyncio.shield(self._task)
 
     def _keep(self, task: asyncio.Future[_Read]) -> None:
-        # This also retrieves the error if all who asked have left.
+        # This also retrieves the error if all callers have left.
         has_failed = task.cancelled() or task.exception() is not None
         seconds = min(self._seconds, _ERROR_SECONDS) if has_failed else self._seconds
         self._until = task.get_loop().time() + seconds
@@ -107,7 +107,7 @@ class RecentCache(Generic[_Key, _Read]):
         age = math.inf if kept is None else asyncio.get_running_loop().time() - kept[0]
         if age >= self._seconds and key not in self._reading:
             task = self._reading[key] = asyncio.ensure_future(self._renew(key))
-            # Nobody may be waiting for its error. The first visitor who has to wait gets one.
+            # Retrieve the error, since nobody may await this task. A waiting visitor gets it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
         if kept is not None and age < _OLDEST * self._seconds:
             return kept[1]
@@ -136,7 +136,7 @@ async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) ->
 
 
 class Turns:
-    """Lets `at_a_time` tasks work, and `waiting` more wait. The defaults suit reading accounts."""
+    """Limits concurrency: `at_a_time` tasks run, and `waiting` more can queue."""
 
     def __init__(self, at_a_time: int = 4, waiting: int = 64) -> None:
         self._places = asyncio.Semaphore(at_a_time)

@@ -272,7 +272,7 @@ class Supervisor:
             for program in programs:
                 program.wait_until_ready()
         finally:
-            # Including failed ones, so that closing the supervisor stops them.
+            # Add failed ones too, so that closing the supervisor stops them.
             for program in programs:
                 self.add(program)
 

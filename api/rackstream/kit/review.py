@@ -43,7 +43,7 @@ class Review:
 
     @classmethod
     def of(cls, plan: Plan) -> Review:
-        """The plan's terms must include its clusters' notices and protections."""
+        """Sort a plan's terms, which must include its clusters' notices and protections."""
         risks, protections, details = list[Point](), list[Point](), list[str]()
         names_cluster = len(set(plan.invests_in)) > 1
         for term in plan.terms:
@@ -57,7 +57,7 @@ class Review:
         return cls(plan.summary, risks, protections, details)
 
     def lines(self) -> Iterator[str]:
-        """All but the details, for a terminal."""
+        """The review's lines for a terminal, without the details."""
         if self.summary:
             yield f"{self.summary.title}: {cents(self.summary.usd6)}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)

@@ -26,7 +26,7 @@ REPORTERS_SECONDS: Final = 600
 """The time for which a keeper leaves a task to the reporters."""
 
 _MAX_DUE: Final = 32
-"""A finder's planned tasks that are simulated before each transaction. The others follow later."""
+"""The maximum number of a finder's tasks simulated before each transaction. The rest wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,12 +43,12 @@ class Task:
     """The keeper's delay, in which others can do the task first."""
 
     can_wait: bool = False
-    """It is sent only while half of the daily budget is left."""
+    """Low priority: the task is sent only while at least half of the daily budget is left."""
 
 
 @dataclass(frozen=True, slots=True)
 class TaskContext:
-    """`account` pays for the gas. Payments below `min_usd6` are not worth a transaction."""
+    """The finders' shared state. `account` pays gas; amounts below `min_usd6` are skipped."""
 
     platform: Platform
     account: Address

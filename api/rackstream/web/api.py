@@ -40,7 +40,7 @@ _EXPOSED_HEADERS: Final = ("ETag", REQUEST_ID_HEADER, "Retry-After")
 
 
 def create_api(features: Sequence[Routes], cors_origins: Sequence[str]) -> FastAPI:
-    """The application. Web pages of `cors_origins` can use it."""
+    """Create the API's application, which web pages of `cors_origins` may call."""
     app = make_app(
         title="Rackstream clusters and portfolios",
         summary="What GPU clusters earn, and who gets it.",

@@ -255,7 +255,7 @@ class _Headers:
         self._app = app
         self._headers = dict(HEADERS)
         if gateway_url is not None:
-            # The chat asks the gateway from the browser.
+            # The chat calls the gateway directly from the browser.
             gateway = urlsplit(gateway_url)
             self._headers["Content-Security-Policy"] = HEADERS["Content-Security-Policy"].replace(
                 "connect-src 'self'", f"connect-src 'self' {gateway.scheme}://{gateway.netloc}"

@@ -21,7 +21,7 @@ from rackstream.kit.web.site import Site
 
 @dataclass(frozen=True)
 class Card:
-    """`loans` are those that take money now. `outlook` is None while it is being read."""
+    """A cluster in a list. `loans` are open for deposits; `outlook` is None while it loads."""
 
     priced: PricedCluster
     offering: OfferingPage | None

@@ -32,7 +32,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/cluster/{cluster_id}")
 async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
-    """`hours` zooms the charts of the machine. A page that has sent a transaction asks for the
+    """Show a cluster, with charts of the last `hours`. After a transaction, the page requests the
     figures `since` its block."""
     zoom = next((one for one in ZOOMS if str(one) == hours), HOURS)
     site = site_of(request)

@@ -25,7 +25,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/")
 async def get_front_page(request: Request, after: str = "0") -> Response:
-    """The first clusters with an id above `after`, and the way to the others."""
+    """Show the first clusters with an id above `after`, and a link to the next ones."""
     site = site_of(request)
     values = await site.get(Overviews).values(site, _read, parse_id(after))
     return site.page("front.html", **values)

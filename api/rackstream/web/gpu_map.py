@@ -54,7 +54,7 @@ class _Series(BaseModel):
 
 @dataclass(frozen=True)
 class GpuRow:
-    """One GPU, or several neighbours. Each hour has their seconds: in service, lost, busy."""
+    """A row for one GPU or several adjacent ones: seconds in service, lost and busy, by hour."""
 
     name: str
     uuid: str
@@ -99,14 +99,14 @@ def _sums(gpus: Sequence[GpuTime]) -> tuple[int, int, int]:
 
 
 class GpuMapReader:
-    """Asks the reporters in turn, once for each hour and one cluster at a time."""
+    """Reads GPU maps from the reporters, one cluster at a time, and caches each hour."""
 
     def __init__(self, reporter_urls: Sequence[str]) -> None:
         self._urls = reporter_urls
         self._turns = Turns(1, 8)
 
     async def read(self, cluster: ClusterReading, now: int) -> GpuMap | None:
-        """The last reported hours. None if they are not there at once: the reading goes on."""
+        """The map of the last reported hours; None while it is still loading in the background."""
         end = cluster.reports.next_epoch
         epochs = range(max(cluster.registered.first_epoch, end - HOURS), end)
         if epochs and cluster.spec.gpu_count <= MAX_GPUS:
@@ -117,7 +117,7 @@ class GpuMapReader:
 
     @cached(_KEPT_CLUSTERS)
     async def _map(self, cluster_id: ClusterId, epochs: range, _attempt: int) -> GpuMap | None:
-        """Newest hour first, as far back as a reporter has the samples."""
+        """Read hours from the newest back, for as long as a reporter has their samples."""
         hours = []
         async with self._turns.take():
             with suppress(Unavailable):

@@ -27,9 +27,8 @@ NEWEST_PAYMENTS: Final = 10
 
 @dataclass(frozen=True)
 class ClusterHistory:
-    """A cluster's income until block `block`, by day with some, newest first, and a chart of the
-    last 30 days. `hours` is None before the first final one.
-    """
+    """A cluster's income up to `block`: the days with income, newest first, and a chart of the last
+    30 days. `hours` is None before the first final hour."""
 
     block: int
     days: Sequence[ClusterDay]
@@ -41,9 +40,8 @@ class ClusterHistory:
 
 @dataclass(frozen=True)
 class AccountHistory:
-    """An account's income in 10⁻⁶ dollars until block `block`, by day with some, newest first; a
-    chart of the last 30 days; its newest payments.
-    """
+    """An account's income in 10⁻⁶ dollars up to `block`: the days with income, newest first, a
+    chart of the last 30 days, and its newest payments."""
 
     block: int
     days: Sequence[tuple[date, int]]
@@ -59,7 +57,7 @@ class AccountHistory:
 async def cluster_history(
     queries: IndexQueries | None, cluster_id: ClusterId, last_hours: int = HOURS
 ) -> ClusterHistory | None:
-    """None if nothing is known."""
+    """Read a cluster's history; None if the index has none."""
     if queries is None:
         return None
     try:
@@ -86,7 +84,7 @@ async def cluster_history(
 
 
 async def account_history(queries: IndexQueries | None, account: Address) -> AccountHistory | None:
-    """None if nothing is known."""
+    """Read an account's history; None if the index has none."""
     if queries is None:
         return None
     try:
@@ -118,7 +116,7 @@ async def account_history(queries: IndexQueries | None, account: Address) -> Acc
 
 
 def _left_out(error: RackstreamError) -> None:
-    """The page does without what needs the index."""
+    """Handle a failure of the index: the page omits the sections that need it."""
     _log.warning("page without history", code=error.code, reason=error.message)
 
 

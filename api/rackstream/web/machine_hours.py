@@ -35,7 +35,7 @@ class MachineHours:
     def availability(self) -> str:
         values = self._percentages(lambda one: one.available_gpu_seconds)
         lowest = min((one for one in values if one is not None), default=100)
-        # From zero on, the loss of one GPU in a hundred would not be visible.
+        # On an axis that starts at zero, the loss of one GPU in a hundred would be invisible.
         floor = next((one for one in (99, 95, 90, 50) if one < lowest), 0)
         return _percent_chart("Availability", values, (floor, 100))
 
@@ -44,7 +44,7 @@ class MachineHours:
         return _percent_chart("Utilisation", values, (0, 50, 100))
 
     def energy(self) -> str:
-        """The last of the charts, with the hours of all below it."""
+        """The energy chart. It comes last, so it has the time axis for all charts."""
         hours = len(self.figures)
         start = self.until - hours * EPOCH_SECONDS
         slots, words = range(hours, -1, -ceil(hours / 4)), clock

@@ -32,7 +32,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.page("/market")
 async def get_market(request: Request, after: str = "0") -> Response:
-    """The clusters whose shares are on offer or that borrow, GPUs to rent, and what GPUs cost."""
+    """Show the clusters with shares on offer or open loans, GPUs for rent, and GPU prices."""
     site = site_of(request)
     values = await site.get(Overviews).values(site, _read_market, parse_id(after))
     return site.page("market.html", **values)
@@ -78,7 +78,7 @@ async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[Clust
 
 @routes.page("/cluster/{cluster_id}/market")
 async def get_cluster_market(request: Request, cluster_id: str, offer: str = "") -> Response:
-    """A cluster's offers and trades, with the forms to buy and sell. `offer` is chosen there."""
+    """Show a cluster's offers and trades, and forms to buy and sell with `offer` preselected."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     trades, number = site.get(TradeCache), reading.known(parse_id(cluster_id))

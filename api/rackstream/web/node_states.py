@@ -43,7 +43,7 @@ class _ReportedAgents(BaseModel):
 
 
 class NodeStateReader:
-    """Asks the reporters in turn, once for all visitors."""
+    """Reads the state of nodes from the reporters, and caches it for all visitors."""
 
     def __init__(self, reporter_urls: Sequence[str]) -> None:
         self._urls = reporter_urls

@@ -40,7 +40,7 @@ class Actor(Enum):
 
 @dataclass(frozen=True, slots=True)
 class OperatorTask:
-    """Something to do now. `command` does it, or finds out why nobody has."""
+    """A task that is due. `command` performs it, or diagnoses why it is stuck."""
 
     actor: Actor
     title: str
@@ -83,7 +83,7 @@ class DueCallReader:
     async def _would_return(self, to: Address, data: bytes, block: int) -> int | None:
         """Simulate a call. Returns its value, 0 if it has none, or None if it reverts."""
         try:
-            # With a sender it is a request of its own: joined calls cannot change anything.
+            # A sender keeps the call out of a batch, in which calls cannot change state.
             answer = await self._client.call(to, data, sender=ZERO_ADDRESS, block=block)
         except ContractReverted:
             return None

@@ -130,7 +130,7 @@ _SUBJECTS: Final[Sequence[str]] = (
 """Arguments that a call's event must repeat, if it has such a field."""
 
 _SEARCHED_BLOCKS: Final = 2_000
-"""Searched for one request. The page continues where the last search ended."""
+"""The maximum number of blocks searched in one request. The page continues from there."""
 _REORG_BLOCKS: Final = 12
 
 _NO_REASON: Final = "The contract gave no reason. The transaction may have had too little gas."
@@ -146,7 +146,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @dataclass(frozen=True, slots=True)
 class ExpectedEvent:
-    """An event of `contract` with these values in those of its fields that it has."""
+    """An event of `contract` whose fields, where present, have these values."""
 
     contract: Contract
     name: str
@@ -187,8 +187,8 @@ class Call:
 
 @routes.wallet("/newest-block")
 async def get_newest_block(request: Request, address: str) -> Response:
-    """The page asks before the wallet signs, and later searches the blocks after this one. `nonce`
-    is the one that the address's transaction will get."""
+    """The newest block, and the address's next `nonce`. A page reads both before the wallet signs,
+    and later searches the following blocks for the transaction."""
     client, sender = site_of(request).platform.client, parse_address(address, "address")
     block, nonce = await asyncio.gather(client.block(), client.nonce_of(sender, "pending"))
     return wallet_answer(block=block.number, nonce=nonce)
@@ -239,8 +239,8 @@ async def get_outcome(
 
 @routes.wallet("/obstacle")
 async def get_obstacle(request: Request, address: str, calls: str) -> Response:
-    """Refuses with the reason why a batch fails now. `calls` are `to:data`, separated by commas.
-    Neither a wallet nor a receipt gives the contract's error."""
+    """Answer with the reason why a batch would fail now, since neither a wallet nor a receipt gives
+    the contract's error. `calls` are `to:data`, separated by commas."""
     steps = []
     for call in calls.split(","):
         to, _, data = call.partition(":")
@@ -378,6 +378,6 @@ async def _revert_of(client: ChainClient, receipt: Receipt) -> ContractReverted 
         except ContractReverted as refusal:
             return refusal
         except ChainError as error:
-            # Such as a node without the state of that block.
+            # For example, the node no longer has the state of that block.
             _log.warning("reason of a failed transaction not found", reason=error.message)
     return None

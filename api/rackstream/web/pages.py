@@ -49,7 +49,7 @@ from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tas
 from rackstream.web.statements import MEDIA_TYPES, StatementService
 
 _PATIENCE_SECONDS: Final = 5
-"""Holders see their income even if the rest of a portfolio takes longer to read."""
+"""The time limit for the rest of a portfolio. After it, the page shows only the income."""
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -75,7 +75,7 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
 
 @routes.page("/portfolio")
 async def get_portfolio_form(request: Request, address: str | None = None) -> Response:
-    """The form to enter an address, and the way from there to its page."""
+    """Show the form for an address, or redirect a submitted address to its portfolio."""
     site = site_of(request)
     if address is None:
         return site.page("address.html", address="", expected=None)
@@ -113,7 +113,7 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
             in_time("protections", reader.protections(reading, account), _PATIENCE_SECONDS),
         )
         has_any = portfolio.rows or positions != [] or borrowed or account.leases or account.dues
-        # A renewed page can have lost its only subscription.
+        # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or notices or since_block(request)):
             raise NoHoldings(f"{owner} has no shares", value=owner)
     dues = GrowingAmount(
@@ -144,7 +144,7 @@ async def get_portfolio(request: Request, address: str, currency: str = "") -> R
 
 @routes.page("/glossary")
 async def get_glossary(request: Request) -> Response:
-    """The terms that pages use. `static/glossary.js` explains each where a page first has it."""
+    """Show the glossary. `static/glossary.js` explains each term where a page first uses it."""
     response = site_of(request).page("glossary.html")
     response.headers["Cache-Control"] = "max-age=3600"
     return response
@@ -184,7 +184,7 @@ def _parse_year(year: str, zone: str) -> Year:
 
 @routes.page("/livez")
 async def get_livez() -> Response:
-    """Whether the process lives."""
+    """Report that the process is running."""
     return JSONResponse({"isAlive": True})
 
 
@@ -250,7 +250,7 @@ def _statement_form(
     zone: str = "UTC",
     error: RackstreamError | None = None,
 ) -> Response:
-    """The form for an income statement; `error` says why there is none for these answers."""
+    """The form for an income statement. `error` says why the submitted values gave none."""
     present = datetime.fromtimestamp(site.clock.now_ms() / 1_000, UTC).year
     return site.page(
         "statement.html",

@@ -1,4 +1,4 @@
-"""The page “Get ready”, and its ways to the admission service and to the paymaster.
+"""The page “Get ready”, and the proxies for the admission service and the paymaster.
 
 Both are reached through this server, so the paymaster's URL and the provider's routes stay private.
 """
@@ -32,14 +32,14 @@ _MAX_QR_CHARS: Final = 400
 _REFUSED: Final = -32_000
 
 _ANY_ORIGIN: Final = {"Access-Control-Allow-Origin": "*", "Access-Control-Allow-Headers": "*"}
-"""A wallet asks the paymaster from its own origin."""
+"""CORS headers, because a wallet calls the paymaster from its own origin."""
 
 routes: Final = Routes(Path(__file__).parent)
 relays: Final = APIRouter(include_in_schema=False)
 
 
 class AdmissionsClient(httpx.AsyncClient):
-    """Asks the public routes of `rackstream admissions`."""
+    """A client for the public routes of `rackstream admissions`."""
 
     def __init__(self, url: str) -> None:
         super().__init__(base_url=f"{url.rstrip('/')}/v1/public", verify=tls_context(), timeout=30)
@@ -47,7 +47,7 @@ class AdmissionsClient(httpx.AsyncClient):
 
 @routes.page("/ready")
 async def get_ready(request: Request) -> HTMLResponse:
-    """The query has the visitor's order, so that the QR code takes it along to a phone."""
+    """Show the checklist. The query has the visitor's order, which the QR code takes to a phone."""
     url = request.url if len(str(request.url)) <= _MAX_QR_CHARS else request.url.replace(query="")
     code = segno.make_qr(str(url)[:_MAX_QR_CHARS]).svg_data_uri(
         border=3, light="#fff", omitsize=True
@@ -96,7 +96,7 @@ async def post_admission(
 
 @relays.api_route("/paymaster/{ticket}", methods=["POST", "OPTIONS"])
 async def post_paymaster(request: Request, ticket: str) -> Response:
-    """JSON-RPC, as ERC-7677 describes it."""
+    """Proxy a wallet's JSON-RPC request to the paymaster (ERC-7677)."""
     if request.method == "OPTIONS":
         return Response(headers=_ANY_ORIGIN)
     answer: dict[str, object] = {"jsonrpc": "2.0", "id": None}

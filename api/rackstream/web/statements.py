@@ -23,7 +23,7 @@ MEDIA_TYPES: Final = {
     "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
     "json": "application/json",
 }
-"""The formats that are one file."""
+"""The media types of the formats that fit in a single file."""
 
 AT_A_TIME: Final = 2
 MAX_WAITING: Final = 8
@@ -39,9 +39,8 @@ class StatementService:
     async def file(
         self, owner: Address, year: Year, kind: str, rates: DailyRates | None = None
     ) -> bytes:
-        """A statement as a file of MEDIA_TYPES. Raises Busy if too many are waiting, and as
-        `StatementReader.read`.
-        """
+        """A statement as a file of MEDIA_TYPES. Raises Busy if too many requests are waiting, and
+        the errors of `StatementReader.read`."""
         async with self._turns.take():
             reader = StatementReader(self._platform)
             statement = replace(await reader.read(owner, year), rates=rates)

@@ -42,7 +42,7 @@ def deploy_script(function: Callable[..., None]) -> click.Command:
         try:
             function(**options)
         except InvalidInput as error:
-            # The library hides click's errors, which name the flags and exit with status 2.
+            # Unwrap click's usage error, which names the flags and exits with status 2.
             if isinstance(error.__cause__, click.UsageError):
                 raise error.__cause__ from None
             raise

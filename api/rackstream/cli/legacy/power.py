@@ -69,7 +69,7 @@ async def power(
             **common,
         )
     elif action == "curtail":
-        # A withdrawal is not confirmed.
+        # Withdrawing a curtailment needs no confirmation.
         run.asks = run.asks and given["curtail"] > 0
         await commands.curtail.call(run, gpus=given["curtail"], until_epoch=until_epoch, **common)
     else:

@@ -67,14 +67,14 @@ async def set_reporters(
 
     OPERATORS are the accounts of registered operators, in the order in which they take turns.
     """
-    # Plans instead of verbs, because the set is shown once, after both changes.
+    # Send plans instead of calling verbs, so that the set is shown once, after both changes.
     from rackstream.features.reporters.plans import disputes, reporters
 
     if activate + withdraw + bool(operators) > 1:
         raise click.UsageError("OPERATORS, --activate and --withdraw exclude each other")
     window = None
     if dispute_window is not None:
-        # Planned first: a refusal must come before anything is sent.
+        # Plan first, so that a refusal comes before anything is sent.
         window = await disputes.set_window(
             run.platform, run.address, dispute_window, allow_stale=allow_stale
         )

@@ -39,7 +39,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
 
     @staticmethod
     def find_signer(alias: str) -> Signer:
-        """Options of the type `Wallet` resolve aliases with this."""
+        """Resolve an alias with ape, for options of the type `Wallet`."""
         from rackstream.cli import ape_bridge
 
         return ape_bridge.find_signer(alias)

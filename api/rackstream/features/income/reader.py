@@ -36,8 +36,7 @@ _COST_SCALE: Final = 36 * 10**9
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """A reader of the newest block, final or not, so that a command sees earlier commands'
-    effects."""
+    """A reader of the newest block, final or not, so that a command sees the last one's effect."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 
@@ -70,8 +69,7 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Project an amount to a later second, rounded down. On a quiet chain the newest block is
-    old."""
+    """Project an amount to a later second, rounded down: a quiet chain's newest block is old."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6

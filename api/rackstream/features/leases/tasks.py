@@ -147,6 +147,5 @@ class LeaseTasks(TaskFinder):
             yield self._task(purpose, step, due_usd6)
 
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
-        """Create a task. Small amounts have low priority, so tiny leases cannot drain the
-        budget."""
+        """A task with low priority if its amount is small: tiny leases must not drain gas."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)

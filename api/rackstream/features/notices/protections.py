@@ -1,4 +1,4 @@
-"""Answers five questions about a cluster. It reads nothing.
+"""Answers five questions about a cluster. No I/O.
 
 Are the GPUs attested? Does the party have the promises? Does the income match the GPUs' work? Who
 is paid first? Can the party get out? A check that cannot be made is shown as not made.
@@ -23,7 +23,7 @@ Topic = Literal["gpus", "rights", "income", "rank", "exit"]
 
 
 class Standing(StrEnum):
-    """CAUTION and WARNING both mean that a protection is missing. WARNING is the graver."""
+    """The state of a protection. CAUTION and the more severe WARNING mean that it is missing."""
 
     WARNING = "warning"
     CAUTION = "caution"

@@ -116,8 +116,8 @@ async def subscribe(
     """Pay for shares of an offered cluster.
 
     The money stays in escrow until the shares are sold. The supplier then gets the part that is due
-    on order, which can be lost, and the rest as GPUs pass a test. A refusal names the holding rule
-    and what would pass. It costs nothing.
+    on order, which can be lost, and the rest as GPUs pass a test. If a holding rule refuses, the
+    command says how many shares would pass, and nothing is paid.
     """
     from rackstream.features.offerings import plans
     from rackstream.features.offerings.reader.terms import (

@@ -165,8 +165,7 @@ def _deal(cluster: ClusterReading, debts: tuple[Debt, ...], now: int) -> Deal:
     step = max(cluster.spec.price_paid_usd6 // BPS, 1)
 
     def rounded_up(usd6: int) -> int:
-        """Round a debt up to a step. Debts grow every second, and exact ones would defeat the
-        cache."""
+        """Round a debt up. Debts grow every second, so exact ones would defeat the cache."""
         return usd6 + -usd6 % step
 
     return replace(

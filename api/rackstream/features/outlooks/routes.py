@@ -49,8 +49,7 @@ routes: Final = Routes(
 
 @dataclass(frozen=True)
 class OutlookSection:
-    """The outlook with a visitor's assumptions; the default one and an `error` if they are
-    invalid."""
+    """The outlook with a visitor's assumptions. If they have an `error`, they are ignored."""
 
     found: Prospects
     outlook: Outlook

@@ -211,7 +211,7 @@ async def read_report(ask: Ask, model: str) -> Report | None:
     info = await _content(ask, "/info")
     if tokens := number(info, "max_total_tokens"):
         return Report(Software.TGI, tokens, number(info, "max_concurrent_requests"), Kind.CHAT)
-    # Without this, llama.cpp would load the model just to answer.
+    # Without `autoload=false`, a llama.cpp with several models would load this one.
     props = await _content(ask, "/props?" + urlencode({"model": model, "autoload": "false"}))
     if tokens := number(field(props, "default_generation_settings"), "n_ctx"):
         return Report(Software.LLAMA_CPP, tokens, number(props, "total_slots"))

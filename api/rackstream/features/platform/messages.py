@@ -17,7 +17,7 @@ _STABLECOIN: Final = {
     "Pausable: paused": "The stablecoin’s issuer has paused all payments.",
     "caller is not a minter": "Only the account that deployed the test dollar can mint it.",
 }
-"""Messages by a part of the reason that USDC gives."""
+"""Our message for each of USDC's revert reasons, keyed by a part of the reason."""
 
 
 def _reason(fields: Mapping[str, Any]) -> str:

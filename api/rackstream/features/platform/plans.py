@@ -23,8 +23,10 @@ _PAUSE_TERMS: Final = (
 
 
 async def pause(platform: Platform, guardian: Address, seconds: int) -> Plan:
-    """Stop income and deposits. Contracts that are paused stay so until their time. If one contract
-    refuses, the other one is still paused."""
+    """Pause income and deposits. A contract that is already paused keeps its end time.
+
+    If one contract refuses, the other one is still paused.
+    """
     steps = [
         platform.contract(entrance.contract).step(
             "pauseInflow", seconds, text=f"Pause {entrance.name} for {duration(seconds)}."
@@ -55,7 +57,7 @@ async def mint(platform: Platform, minter: Address, wallet: Address, usd6: int) 
 
 
 async def make_minter(platform: Platform, owner: Address, minter: Address, usd6: int) -> Plan:
-    """Set how many test dollars an account can mint. Raises DeploymentError, as `mint` does."""
+    """Set how many test dollars an account can mint. Raises DeploymentError for real dollars."""
     text = f"Let {minter} mint {price(usd6)} in test dollars."
     return Plan.of(_test_usd(platform).step("configureMinter", minter, usd6, text=text))
 

@@ -54,7 +54,7 @@ class RoleHolders:
     kyc_providers: Sequence[Address]
 
     def __post_init__(self) -> None:
-        # With its checksum: a deployer that did not recognise itself would give up the admin role.
+        # Checksummed, so that a deployer recognises its own address and keeps the admin role.
         for name in ROLES:
             object.__setattr__(self, name, _holder(name, getattr(self, name)))
         providers = tuple(_holder("kyc_providers", provider) for provider in self.kyc_providers)
@@ -238,7 +238,7 @@ async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:
 async def _function_calls(platform: Platform, name: str, needed: Mapping[str, int]) -> list[bytes]:
     """The calls that give functions of a contract the roles that they lack."""
     authority, address = platform.authority, platform.deployment.address_of(name)
-    # A function gets its role only once, so a new deployment also sets the default, the admin's.
+    # A function's role can be set only once, so also set those that default to the admin.
     missing, is_new = defaultdict(list), not await has_roles(platform)
     for entry in platform.releases.code_of(name).abi:
         if entry["type"] == "function" and entry["name"] in needed:

@@ -1,4 +1,4 @@
-"""Divides a budget among clusters and their offers. It reads nothing.
+"""Divides a budget among clusters and their offers. No I/O.
 
 1. Each round gives 1 % of the budget to the cluster whose operator has had the least. Ties go to
    the cluster, region and GPU model with the least, then to the lowest price for the book value.

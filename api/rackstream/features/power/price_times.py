@@ -278,7 +278,7 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Apply the flag that marks the repeated hour. On other hours too, it marks summer time."""
+        """Apply a flag for the repeated hour. If other hours have it, it means summer time."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]

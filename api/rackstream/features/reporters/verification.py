@@ -115,8 +115,7 @@ def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
 
 
 def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> None:
-    """Raise InvalidInput for an answer about another cluster or epoch, whose proofs may be
-    valid."""
+    """Raise InvalidInput for an answer about another cluster or epoch. Proofs do not catch it."""
     bound = binding(report)
     found = ClusterFigures.unpack(bound.figures).cluster_id, bound.epoch
     if found != (cluster_id, epoch):

@@ -218,7 +218,7 @@ async def get_set_price(
 
 @routes.wallet("/share-loan/buy")
 async def get_buy(request: Request, shares: str = "", shown: str = "") -> Response:
-    """Buy collateral at most at the `shown` price (10⁻⁶ dollars), which the borrower can raise."""
+    """Buy collateral, unless its price has risen above the `shown` one (10⁻⁶ dollars)."""
     with typed():
         units = parse_shares(shares, "The number of shares")
         shown_usd6 = parse_whole(shown, "The price on the page")

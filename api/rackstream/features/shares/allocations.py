@@ -30,7 +30,7 @@ _QUALIFIER = re.compile(
     r"|zwischen|[-:.()]",
     re.IGNORECASE,
 )
-"""Words beside "Total" in the label of a sum. With others it may be a holder: "Total Ltd"."""
+"""Words that can accompany "Total" in a sum's label. Other words make it a name: "Total Ltd"."""
 
 
 def read_allocations(

@@ -46,7 +46,7 @@ async def admit(
     attestation: Attestation,
     sign: Callable[[Mapping[str, Any]], Signature],
 ) -> Plan:
-    """Submit an attestation. `sign` is the provider's; it is called only if that can succeed."""
+    """Submit an attestation. The provider's `sign` is called only if all other checks pass."""
     identity, struct = platform.identity, attestation_struct(attestation)
     if await identity.attestation_of(attestation.wallet) == attestation:
         return Plan(note=f"{attestation.wallet} already has this attestation")
@@ -136,7 +136,7 @@ class LimitChange:
     admitted: Sequence[int] = ()
 
     def applied_to(self, base: HoldingLimits) -> HoldingLimits:
-        """Raises OutOfRange for a value that the contract cannot store."""
+        """Apply this change to limits. Raises OutOfRange if the contract cannot store a value."""
         days = list(base.locked_until_day)
         for investor_class, until in self.locked_until.items():
             day = -(-until // SECONDS_A_DAY)
@@ -375,7 +375,7 @@ async def _keep_frozen(platform: Platform, order: Order) -> list[Step]:
 
 
 async def _move_vault_shares(platform: Platform, cluster_id: int, lost: Address) -> list[Step]:
-    """After a recovery, these steps let the new wallet speak for the lost one's loans."""
+    """The steps that move a lost wallet's claims on loans to its replacement."""
     vehicle = await find_vehicle(platform, cluster_id)
     addresses = await vehicle.read("facilities") if vehicle else ()
     return [

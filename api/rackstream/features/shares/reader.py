@@ -127,7 +127,7 @@ async def read_rules(platform: Platform, cluster_id: int) -> Rules:
 
 
 async def _excluded_countries(platform: Platform, share: Address) -> tuple[int, ...]:
-    """Read from events, because the contract has no list."""
+    """Read the excluded countries from events, because the contract has no list."""
     newest: dict[int, bool] = {}
     async for event in platform.identity.newest_first(
         ["CountryExclusionChanged"],
@@ -154,7 +154,7 @@ async def read_pledges(platform: Platform, owner: Address) -> list[Pledge]:
 
 
 async def read_order(platform: Platform, order_id: int, block: At = "latest") -> Order:
-    """Raises ContractReverted if no order has this id."""
+    """Read a legal order. Raises ContractReverted if no order has this id."""
     found = await platform.contract("Enforcement").read("order", order_id, block=block)
     return record_of(
         Order,
@@ -173,7 +173,7 @@ async def read_orders(platform: Platform) -> list[Order]:
 
 
 class OpenOrderReader:
-    """Finds the legal orders that can still be executed. Without any, it takes one call."""
+    """Finds the legal orders that can still be executed. If none exist, that takes one call."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform

@@ -22,7 +22,7 @@ class ShareUnits(Model):
 
 
 class HoldersAnswer(Model):
-    """All pages are as of the first page's block, so that nobody is missing or listed twice."""
+    """A page of holders. All pages use the first one's block, so nobody is missed or repeated."""
 
     block: AnswerBlock
     cluster_id: int

@@ -34,7 +34,7 @@ _WITHOUT_CONNECTION: Final = frozenset(
     {"profile", "account", "run", "client", "gateway", "oracle", "agent", "keeper", "up", "demo"}
     | {"application", "init", "apply", "serve", "status", "backup", "restore", "key"}
 )
-"""Commands that hints name, and that have no options for the connection."""
+"""Commands that appear in hints, but take no connection options."""
 
 _ReadTerms = Callable[[Platform, Sequence[int], Party | None], Awaitable[list[str]]]
 
@@ -65,7 +65,7 @@ class Connection:
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
     ) -> list[str]:
-        """The value of `options`. A URL that may contain an access key becomes a placeholder."""
+        """Build `options`. A URL that may contain an access key becomes a placeholder."""
         given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
@@ -158,7 +158,7 @@ async def open_platform(
     platform = Platform(client, deployment, folder if is_own else None, connection.current)
     try:
         await client.connect()
-        # A node that lags would deny a contract that was just deployed.
+        # A node that lags would report a newly deployed contract as missing.
         created = max((one.block for one in deployment.released.values()), default=0)
         if client.is_public and abs(client.newest - created) <= MAX_LAG.min_blocks:
             client.expect(created)

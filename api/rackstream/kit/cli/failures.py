@@ -16,7 +16,7 @@ from rackstream.redaction import redacted
 
 @dataclass
 class Report:
-    """`complete` makes the hints in a message ready to be pasted."""
+    """Reports a command's errors. `complete` adds connection options to the hints in a message."""
 
     complete: Callable[[str], str] = str
 

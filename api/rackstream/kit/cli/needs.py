@@ -1,4 +1,4 @@
-"""The requirements of a verb, which its declaration states and its run fulfils."""
+"""The requirements that a verb declares, such as a signer, and that its `Run` provides."""
 
 from __future__ import annotations
 

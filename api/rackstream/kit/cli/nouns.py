@@ -90,7 +90,7 @@ class Verb(click.Command):
         super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
 
     async def call(self, run: Run, **options: Any) -> None:
-        """Run it from an old spelling or the library. Missing options have their defaults."""
+        """Run the verb from an old spelling or the library. Missing options get their defaults."""
         optional = [parameter for parameter in self.own if not parameter.required]
         defaults = click.Command(self.name, params=optional).make_context(self.name, []).params
         await self.action(run, **{**defaults, **options})

@@ -21,7 +21,7 @@ DOCUMENT_HELP: Final = "The legal document's SHA-256, or a text of up to 32 byte
 
 
 class SixDecimals(click.ParamType):
-    """An amount, converted to millionths. Unless it `is_dollars`, a "$" is refused."""
+    """An amount, converted to millionths. A "$" is accepted only if `is_dollars`."""
 
     name = "number"
 
@@ -49,7 +49,7 @@ class InputFile(click.Path):
         super().__init__(dir_okay=False, path_type=Path)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        # The home directory of an unknown user.
+        # The path names the home directory of an unknown user.
         with suppress(RuntimeError):
             value = Path(value).expanduser()
         return super().convert(value, param, ctx)

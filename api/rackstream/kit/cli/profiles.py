@@ -36,7 +36,7 @@ class Profiles:
     current: str | None = None
 
     def named(self, name: str) -> Profile:
-        """Raises ConfigurationError."""
+        """The profile with this name. Raises ConfigurationError."""
         if name not in self.by_name:
             known = ", ".join(self.by_name) or "none"
             raise ConfigurationError(f"there is no profile {name!r}. Profiles: {known}", value=name)

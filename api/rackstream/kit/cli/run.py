@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from rich.console import Console, RenderableType
 
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
-"""Names on chain are strangers' text, which must not control the terminal."""
+"""Matches control characters: names on chain are untrusted, and must not control the terminal."""
 
 
 @dataclass(frozen=True)
@@ -196,7 +196,7 @@ class Run(Observer):
         self.warn(f"Transaction {to_hex(receipt.tx_hash)}")
 
     def _show_plan(self, plan: Plan) -> None:
-        """An investment's summary and risks come last, right above the question."""
+        """Print a plan. An investment's summary and risks come last, above the question."""
         is_first = self._accepted is None
         review = Review.of(plan) if is_first and (plan.summary or plan.invests_in) else None
         self._show_terms(review.details if review else plan.terms)
@@ -217,7 +217,7 @@ class Run(Observer):
                 self.warn(f"  {term}")
 
     def _ask(self, terms: Iterable[str]) -> None:
-        """Ask once, and again for terms that the answer did not cover."""
+        """Ask for confirmation, unless an earlier answer covered these terms."""
         if self.asks and not self.has_accepted(terms):
             ask_to_sign()
         self._accepted = {*(self._accepted or ()), *terms}
@@ -299,7 +299,7 @@ class Run(Observer):
 
     @property
     def result(self) -> object:
-        """A reader's document."""
+        """The JSON document of a verb that only reads."""
         return self._result if self.document is None else self.document
 
     @property
@@ -344,7 +344,7 @@ async def perform(
     warn: Callable[[str], None],
     new_run: Callable[[Platform, Connection, Mode], Run] = Run,
 ) -> Run:
-    """The work of `start`, in the caller's event loop."""
+    """Connect and run a verb like `start`, but in the caller's event loop."""
     platform = await open_platform(connection, needs.check, warn)
     run = new_run(platform, connection, mode)
     try:
@@ -360,7 +360,7 @@ async def perform(
             await action(run)
     finally:
         await platform.client.close()
-        # Also after a failure: programs must learn which steps were sent.
+        # Print it after a failure too: programs must learn which steps were sent.
         if mode.is_json and run.has_result:
             run.print_json(needs)
     return run

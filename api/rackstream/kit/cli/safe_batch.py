@@ -15,7 +15,7 @@ from rackstream.types import Address
 
 
 def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
-    """Raises ConfigurationError if the file cannot be written."""
+    """Write a plan's batch file. Raises ConfigurationError if it cannot be written."""
     batch: dict[str, Any] = {
         "version": "1.0",
         "chainId": str(chain_id),
@@ -37,12 +37,12 @@ def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
 
 
 def checksum(batch: object) -> str:
-    """The builder warns that a file was modified unless it has this checksum of its content."""
+    """The checksum without which the Transaction Builder warns that the file was modified."""
     return to_hex(keccak256(_canonical(batch).encode()))
 
 
 def _canonical(value: object) -> str:
-    """An object is the list of its sorted keys, then each value with a comma."""
+    """Serialise a value as Safe does: an object's sorted keys, then each value and a comma."""
     if isinstance(value, dict):
         keys = sorted(value)
         return "{" + _canonical(keys) + "".join(f"{_canonical(value[key])}," for key in keys) + "}"

@@ -48,7 +48,7 @@ def answer(request: Request, model: BaseModel) -> Response:
     """The model as JSON; 304 if `If-None-Match` names its ETag."""
     body = model.model_dump_json(by_alias=True).encode()
     etag = f'"{sha256(body).hexdigest()[:32]}"'
-    # The browser may keep it, but asks each time whether it has changed.
+    # The browser may cache the answer, but must revalidate it each time.
     headers = {"ETag": etag, "Cache-Control": "no-cache"}
     if _is_known(etag, request.headers.get("if-none-match", "")):
         return Response(status_code=HTTPStatus.NOT_MODIFIED, headers=headers)
@@ -56,6 +56,6 @@ def answer(request: Request, model: BaseModel) -> Response:
 
 
 def _is_known(etag: str, if_none_match: str) -> bool:
-    """RFC 9110, 13.1.2: a list of tags that are compared weakly, or * for any."""
+    """Whether `If-None-Match` is * or weakly matches the ETag (RFC 9110, 13.1.2)."""
     tags = [tag.strip().removeprefix("W/") for tag in if_none_match.split(",")]
     return etag in tags or tags == ["*"]

@@ -33,7 +33,7 @@ def split_bar(parts: Mapping[str, int], text: str) -> str:
 
 
 def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text: str) -> str:
-    """An amount on the way to a minimum and a maximum, which `names` gives in words."""
+    """A progress bar towards a minimum and a maximum, which `names` labels."""
     at, (first, last) = _percent(minimum, maximum), map(escape, names)
     # Near the ends, the minimum's name would leave the chart or meet the maximum's.
     side = "first" if 4 * minimum < maximum else "last"
@@ -99,7 +99,7 @@ def steps(
     lines = lines or _round_values(max(value or 0 for value in values))
     modifier, paths = "" if is_past else " later", ""
     known = [(slot, value) for slot, value in enumerate(values) if value is not None]
-    # Between two gaps, slot and number grow together.
+    # Group the points between gaps: within a run, slot minus index is constant.
     for _, run in groupby(enumerate(known), lambda point: point[1][0] - point[0]):
         points = [(slot, _level(value, lines, height)) for _, (slot, value) in run]
         first, start = points[0]
@@ -221,7 +221,7 @@ def _svg(height: int, text: str, body: str) -> str:
 
 
 def _stretched(width: int, height: int, body: str) -> str:
-    """Drawn as wide as its column; lines keep their thickness."""
+    """An SVG that stretches to the width of its column. Lines keep their thickness."""
     return (
         f'<svg viewBox="0 0 {width} {height}" preserveAspectRatio="none" width="100%"'
         f' height="{height}">{body}</svg>'

@@ -31,11 +31,11 @@ MEDIA_TYPE: Final = "text/event-stream"
 _MIN_POLL_SECONDS: Final = 0.1
 
 _READ_AT_A_TIME: Final = 2
-"""Streams that read the contracts together, so that pages and other answers need not wait."""
+"""The number of streams that read at once. It is low, so that pages need not wait."""
 
 
 class FollowedState(NamedTuple):
-    """An answer, and what in it is news when it changes."""
+    """An answer, and the parts of it whose change triggers an event."""
 
     answer: BaseModel
     news: object
@@ -106,7 +106,7 @@ class EventStreams(Generic[_Reading]):
         known: str,
     ) -> AsyncIterator[str]:
         clock = asyncio.get_running_loop()
-        # At once, so that clients see the connection open.
+        # Send something at once, so that clients see the connection open.
         yield ":\n\n"
         sent_at = clock.time()
         while True:
@@ -133,10 +133,10 @@ class EventStreams(Generic[_Reading]):
 
 
 class _EventStreamResponse(StreamingResponse):
-    """Calls `on_end` however the answer ends, also before it began."""
+    """Calls `on_end` however the response ends, even if it never started."""
 
     def __init__(self, events: AsyncIterator[str], on_end: Callable[[], None]) -> None:
-        # nginx would collect the events otherwise.
+        # Without this header, nginx would buffer the events.
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
         super().__init__(events, media_type=MEDIA_TYPE, headers=headers)
         self._on_end = on_end

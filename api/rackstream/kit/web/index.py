@@ -18,7 +18,7 @@ class NoHistory(NotFound):
 
 
 def index_for_api(site: Site) -> IndexQueries:
-    """Raises NoHistory."""
+    """The index's queries, for a REST route. Raises NoHistory if the site has no index."""
     if (queries := site.find(IndexQueries)) is None:
         raise NoHistory("this server has no database, so it only knows the present state")
     return queries

@@ -17,7 +17,7 @@ from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
-"""Shown of a list that strangers can make long. The API has all rows."""
+"""The number of rows that a page shows of a list that anybody can extend. The API has all."""
 
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
@@ -42,7 +42,7 @@ class Routes:
 
     @cached_property
     def examples(self) -> dict[str, Any]:
-        """Answers of a local chain, by path."""
+        """Example answers from a local chain, by path."""
         return dict(json.loads((self.folder / "examples.json").read_bytes()))
 
     def page(self, path: str) -> Callable[[_Endpoint], _Endpoint]:

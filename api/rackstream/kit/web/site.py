@@ -30,7 +30,7 @@ class AtBlock(Protocol):
 
 
 class Notices(Protocol):
-    """The reader of `features/notices`, for the routes of the features before it."""
+    """The interface of `features/notices`, for features that may not import it."""
 
     async def of_clusters(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
         """The notices of each cluster, for the macros of `notice_macros.html`."""
@@ -107,7 +107,7 @@ def site_of(request: Request) -> Site:
 
 
 def since_block(request: Request) -> int:
-    """A page that has sent a transaction asks for the figures `since` its block; otherwise 0."""
+    """The query's `since`: the block of the page's last transaction, or 0."""
     text = request.query_params.get("since", "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 20 else 0
 

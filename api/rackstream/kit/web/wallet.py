@@ -44,7 +44,7 @@ from rackstream.service.web.rate_limit import client_ip
 from rackstream.types import Address, ClusterId
 
 STEP_GAS: Final = 300_000
-"""Assumed for a step that cannot be estimated."""
+"""The gas assumed for a step that cannot be estimated."""
 
 _MAX_CLUSTER_ID: Final = 2**32 - 1
 
@@ -171,7 +171,7 @@ def parse_clusters(text: str) -> list[ClusterId]:
 
 
 def _words(error: RackstreamError) -> str:
-    """An error as the page's reader understands it."""
+    """Reword an error for a page's reader."""
     if isinstance(error, MistypedAddress):
         return f"This address has a typing error. {error.ADVICE}."
     if isinstance(error, Malformed):

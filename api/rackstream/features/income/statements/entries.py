@@ -112,7 +112,7 @@ def entries(
 
 
 def _is_heading(cells: Mapping[str, str]) -> bool:
-    """Whether a row is the heading of a group of rows: it has only a first column."""
+    """Whether a row is the heading of a group of rows: it has no amount, reference or date."""
     return not (cells["amount"] or cells["reference"]) and not cells["date"][:4].isdigit()
 
 

@@ -221,8 +221,7 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Refuse amounts that may be cents: payment APIs use Unix times and lower-case
-        currencies."""
+        """Refuse amounts that may be cents: whole numbers beside Unix times and "usd"."""
         place = self._rows.place("amount")
         if (
             self._divisor == 1

@@ -43,8 +43,7 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's open offers and loans, and the lowest rate at which anyone can borrow
-    REAL_USD6."""
+    """A cluster's open offers and loans. Anyone can borrow REAL_USD6 at `lowest_rate_bps`."""
 
     cluster_id: ClusterId
     offers: int

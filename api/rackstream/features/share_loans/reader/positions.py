@@ -51,8 +51,7 @@ class ChainMoment(NamedTuple):
 
 
 class LoanPhase(StrEnum):
-    """A loan's phase. In RETIRED, the cluster has retired and only its proceeds can repay the
-    debt."""
+    """A loan's phase. RETIRED: the cluster has retired, and only its proceeds can repay."""
 
     RUNNING = "running"
     CALLED = "called"

@@ -71,7 +71,7 @@ def reject(code: str, **options: Any) -> None:
 
 
 def _checked(code: str) -> str:
-    """The code comes from an applicant, and becomes a part of a path."""
+    """Validate an applicant's code, because it becomes part of a URL's path."""
     if not re.fullmatch("[0-9a-fA-F]{20}", code):
         raise click.UsageError(f"{code!r} is not a code, which has 20 hexadecimal digits")
     return code.lower()
