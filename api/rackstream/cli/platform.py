@@ -25,7 +25,7 @@ __all__ = ["platform"]
     type=click.Path(file_okay=False, path_type=Path),
     default=Path("out/sources"),
     show_default=True,
-    help="Gets a folder for each contract.",
+    help="Output folder, with one for each contract.",
 )
 async def export_sources(run: Run, out: Path) -> None:
     """Write what Etherscan and Sourcify need to verify each contract. Sends nothing to them."""

@@ -105,14 +105,14 @@ class PlatformClient:
         return results.ClusterDetails.read(self._read(clusters.view_cluster, cluster_id))
 
     def uptime(self, cluster_id: ClusterName, hours: int = income.HOURS_SHOWN) -> results.Uptime:
-        """The oracle's figures: availability, utilisation and energy, in total and by the hour."""
+        """The oracle's figures: availability, paid time and energy, in total and by the hour."""
         return results.Uptime.read(self._read(income.uptime, cluster_id, hours=hours))
 
     def outlook(self, cluster_id: ClusterName, **own: object) -> results.Outlook:
         """The return on $1,000 if rents stay flat or fall.
 
-        `price`, `rent` and `resale` in dollars, and `utilisation` and `rent_change` in per cent,
-        replace the assumptions.
+        `price`, `rent` and `resale` in dollars, and `utilisation` (hours sold) and `rent_change`
+        in per cent, replace the assumptions.
         """
         return results.Outlook.read(self._read(show_outlook, cluster_id, **own))
 

@@ -14,7 +14,7 @@ from rackstream.service.web.application import make_app
 from rackstream.service.web.request_log import REQUEST_ID_HEADER
 
 _DESCRIPTION: Final = """
-Clusters and portfolios as the contracts have them, for programs. It needs no key.
+Read clusters and portfolios from the contracts. It needs no key.
 
 All figures of an answer are from one final block, which `block` names. Names that end in `Usd6` are
 amounts in 10⁻⁶ dollars, and `Units` are 10⁻⁶ shares; both are strings. Names that end in `Bps` are
@@ -32,8 +32,8 @@ _TAGS: Final = [
     {"name": "offerings", "description": "Shares that pay for hardware, and loans."},
     {"name": "owners", "description": "The holders' votes, and auctions of whole clusters."},
     {"name": "market", "description": "Offers of shares, leases of GPUs, and their prices."},
-    {"name": "share loans", "description": "What holders borrow against their shares."},
-    {"name": "portfolios", "description": "What an address holds, earns and can claim."},
+    {"name": "share loans", "description": "Loans to holders against their shares."},
+    {"name": "portfolios", "description": "An address's holdings, income and claims."},
 ]
 
 _EXPOSED_HEADERS: Final = ("ETag", REQUEST_ID_HEADER, "Retry-After")

@@ -39,9 +39,9 @@ class MachineHours:
         floor = next((one for one in (99, 95, 90, 50) if one < lowest), 0)
         return _percent_chart("Availability", values, (floor, 100))
 
-    def utilisation(self) -> str:
+    def paid_time(self) -> str:
         values = self._percentages(lambda one: one.billable_gpu_seconds)
-        return _percent_chart("Utilisation", values, (0, 50, 100))
+        return _percent_chart("Paid time", values, (0, 50, 100))
 
     def energy(self) -> str:
         """The energy chart. It comes last, so it has the time axis for all charts."""

@@ -279,7 +279,7 @@ def test_uptime__reported_hours__are_shown_newest_first(
     totals = {row[0]: row[1] for row in rows if len(row) == 2}
     # 28,100 of 28,800 GPU-seconds an hour, and 9,501 of them billed on average: rounded down.
     assert totals["availability"] == "97.56 %"
-    assert totals["billable utilisation"] == "32.98 %"
+    assert totals["paid time"] == "32.98 %"
     assert totals["energy, before PUE"] == "14.700 kWh"
     # Of the pending block, as far behind the report's as the machine was slow.
     assert re.fullmatch(r"\d+ s", totals["age of the reading"])
@@ -312,7 +312,7 @@ def test_uptime__paid_but_no_billable_time__is_not_known(
     text = shown("uptime", 1)
 
     rows = _rows(text)
-    assert ["billable utilisation", "not reported"] in rows
+    assert ["paid time", "not reported"] in rows
     assert [row[3:6] for row in rows if len(row) == 7] == [["65.97 %", "–", "–"]]
     assert "it is not known which busy time was paid" in " ".join(text.split())
 

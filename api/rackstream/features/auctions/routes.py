@@ -82,7 +82,7 @@ async def get_withdraw(request: Request, address: str, clusters: str) -> Respons
     return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], bidder)
 
 
-@routes.api("/v1/clusters/{id}/auction", AuctionAnswer, "A cluster's auction", 404)
+@routes.api("/v1/clusters/{id}/auction", AuctionAnswer, "Get a cluster's auction", 404)
 async def get_auction(request: Request, cluster_id: ClusterIdPath) -> Response:
     """The auction's bids and end, the recipients of the price, and the bidders' refunds."""
     site = site_of(request)

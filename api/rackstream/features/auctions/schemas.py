@@ -16,7 +16,7 @@ class ClusterBid(Model):
 
 
 class RunningAuction(Model):
-    ends_at: int = Field(description="A late bid moves it.")
+    ends_at: int = Field(description="End of bidding. A late bid extends it.")
     min_bid_usd6: BigInteger
     enforced_loan: Account | None = Field(description="Null for a sale by consent.")
     document: Hash = Field(description="SHA-256 of the terms of sale.")
@@ -32,22 +32,22 @@ class SaleParts(Model):
 
 class SaleAppraisal(Model):
     book_usd6: BigInteger = Field(description="Price of the accepted GPUs less depreciation.")
-    fair_usd6: BigInteger = Field(description="Keepers close no auction below it.")
+    fair_usd6: BigInteger = Field(description="The lowest bid at which keepers close the auction.")
     is_floor: bool = Field(description="Whether the contract closes none below `fairUsd6` either.")
-    cure_usd6: BigInteger = Field(description="Repaying this ends all defaults for a day.")
+    cure_usd6: BigInteger = Field(description="The payment that ends all defaults for a day.")
 
 
 class AuctionAnswer(Model):
     block: AnswerBlock
     cluster_id: int
-    auction: Account | None = Field(None, description="Null if it cannot be sold by auction.")
+    auction: Account | None = Field(None, description="Null if the cluster cannot be auctioned.")
     stage: Stage = Stage.NONE
     running: RunningAuction | None = None
-    bids: list[ClusterBid] = Field([], description="Of the newest auction, the highest first.")
+    bids: list[ClusterBid] = Field([], description="The newest auction's bids, the highest first.")
     division: SaleParts | None = None
-    appraisal: SaleAppraisal | None = Field(None, description="Null without auction or default.")
+    appraisal: SaleAppraisal | None = Field(None, description="Null unless in auction or default.")
     loans_in_default: list[Account] = Field([], description="The most senior first.")
-    refundable_usd6: dict[str, BigInteger] = Field({}, description="By bidder.")
+    refundable_usd6: dict[str, BigInteger] = Field({}, description="Withdrawable money, by bidder.")
 
 
 def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionAnswer:

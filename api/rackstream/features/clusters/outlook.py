@@ -225,7 +225,7 @@ def forecast_outlook(deal: Deal, price_usd6: int, forecast: Forecast | None) -> 
         return Outlook(deal, Assumptions(price_usd6, 0, DEFAULT_UTILISATION_BPS), Basis.NONE)
     source = "the issuer’s forecast" if forecast.is_stated else "a rough guess for this GPU model"
     assumed = Assumptions(price_usd6, forecast.price_usd6, forecast.utilisation_bps)
-    note = f"Rent and utilisation are {source}. Nothing of it is measured."
+    note = f"Rent and hours sold are {source}. Neither is measured."
     return Outlook(deal, assumed, Basis.FORECAST, (note,))
 
 

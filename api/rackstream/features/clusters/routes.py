@@ -37,7 +37,7 @@ async def get_clusters(
     return answer(request, clusters_answer(reading.block, reading.cluster_count, after, found))
 
 
-@routes.api("/v1/clusters/{id}", ClusterAnswer, "One cluster", 404)
+@routes.api("/v1/clusters/{id}", ClusterAnswer, "Get a cluster", 404)
 async def get_cluster(request: Request, cluster_id: ClusterIdPath) -> Response:
     """Returns the holders' income, the GPUs' measured work, and the specification."""
     reading = await site_of(request).get(ChainReader).latest()

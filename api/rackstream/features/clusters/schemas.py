@@ -46,10 +46,10 @@ class ListedCluster(Model):
     region: str = Field(examples=["eu-north-1"])
     gpu_count: int
     assurance: AssuranceAnswer
-    received_usd6: BigInteger = Field(description="Paid by customers since the start.")
-    streamed_usd6: BigInteger = Field(description="Of that, streamed to the holders so far.")
+    received_usd6: BigInteger = Field(description="Total paid by customers since the start.")
+    streamed_usd6: BigInteger = Field(description="The part that has streamed to holders so far.")
     rates: list[IncomeRate] = Field(
-        description="What streams to all holders together, from the block on. The last rate is 0."
+        description="Income rates of all holders together, from the block on. The last is 0."
     )
     availability_bps: Bps | None = Field(
         description="available / contracted GPU-seconds since it went live; null before the first"

@@ -64,7 +64,7 @@ async def claim_proceeds(run: Run, cluster_id: int, owner: Address | None) -> No
     type=click.Choice(["inference", "lease", "forward", "other"]),
     default="other",
     show_default=True,
-    help="What is paid for.",
+    help="The kind of income.",
 )
 @click.option(
     "--ref",
@@ -262,7 +262,7 @@ async def withdraw_costs(run: Run, cluster_id: int, payee: Address | None) -> No
     help="Number of measured hours to list.",
 )
 async def uptime(run: Run, cluster_id: int, hours: int) -> None:
-    """Show a cluster's availability and utilisation, in total and in its last hours."""
+    """Show a cluster's availability and paid time, in total and in its last hours."""
     from rackstream.chain.plan import NEXT_BLOCK
     from rackstream.features.clusters.reader.figures import cluster_page
     from rackstream.features.clusters.schemas import cluster_answer
@@ -286,7 +286,7 @@ async def uptime(run: Run, cluster_id: int, hours: int) -> None:
 @cluster.sends("draw-reserve", signer="the cluster's trustee")
 @cluster_argument
 @dollars_option
-@click.option("--payee", type=Wallet(), required=True, help="Such as the seller of a GPU.")
+@click.option("--payee", type=Wallet(), required=True, help="The payee, such as a GPU's seller.")
 @click.option("--reference", type=Reference(), required=True, help=DOCUMENT_HELP)
 async def draw_reserve(
     run: Run, cluster_id: int, amount: int, payee: Address, reference: bytes

@@ -81,7 +81,7 @@ async def payments_page(request: Request, address: str, before: str | None = Non
 @routes.api(
     "/v1/clusters/{id}/waterfall",
     WaterfallAnswer,
-    "How a cluster's income was and is split",
+    "Get the split of a cluster's income",
     404,
     tag="clusters",
 )
@@ -92,7 +92,7 @@ async def get_waterfall(request: Request, cluster_id: ClusterIdPath) -> Response
     return answer(request, waterfall_answer(reading.block, cluster, tranches))
 
 
-@routes.api("/v1/portfolio/{address}", PortfolioAnswer, "What an address holds and earns", 400)
+@routes.api("/v1/portfolio/{address}", PortfolioAnswer, "Get an address's portfolio", 400)
 async def get_portfolio(request: Request, address: AddressPath) -> Response:
     """For an address without shares, the list of holdings is empty."""
     owner = parse_address(address, "address")
@@ -122,7 +122,7 @@ async def get_portfolio_events(
 @routes.api(
     "/v1/portfolio/{address}/payments",
     PaymentsAnswer,
-    "What was paid out to an address",
+    "List payouts to an address",
     400,
     404,
     reads_chain=False,
@@ -147,7 +147,7 @@ async def get_payments(
 @routes.api(
     "/v1/portfolio/{address}/income",
     IncomeAnswer,
-    "What an address earned on each day",
+    "List an address's income by day",
     400,
     404,
     reads_chain=False,
@@ -156,9 +156,7 @@ async def get_income(
     request: Request,
     address: AddressPath,
     days: Annotated[int, Query(ge=1, le=MAX_DAYS, description="Number of days.")] = 30,
-    last: Annotated[
-        date | None, Query(description="The last of them. Default: the present one.")
-    ] = None,
+    last: Annotated[date | None, Query(description="The last day to list. Default: today.")] = None,
 ) -> Response:
     """Days are in UTC. Today's income is counted up to the answer's block."""
     owner, queries = parse_address(address, "address"), index_for_api(site_of(request))

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 class OperatorLevel(Model):
     """Energy and other running costs."""
 
-    assigned_usd6: BigInteger = Field(description="Set aside so far.")
-    earned_usd6: BigInteger = Field(description="Of that, cost of hours that are final.")
-    escrowed_usd6: BigInteger = Field(description="Of that, held back until hours are final.")
+    assigned_usd6: BigInteger = Field(description="Total set aside for the operator so far.")
+    earned_usd6: BigInteger = Field(description="The assigned cost of final hours.")
+    escrowed_usd6: BigInteger = Field(description="The assigned cost of hours not yet final.")
     paid_usd6: BigInteger
     shortfall_usd6: BigInteger = Field(
         description="Running cost up to the block that no income covers yet. The next income pays"
@@ -54,15 +54,15 @@ class ReserveLevel(Model):
 
     assigned_usd6: BigInteger
     drawn_usd6: BigInteger
-    share_bps: Bps = Field(description="Its part of what the levels above leave.")
-    target_usd6: BigInteger = Field(description="It takes no more once it has this much.")
+    share_bps: Bps = Field(description="The reserve's part of income after costs and loans.")
+    target_usd6: BigInteger = Field(description="The reserve stops filling at this amount.")
 
 
 class HoldersLevel(Model):
     """The remaining income, which goes to the holders."""
 
     assigned_usd6: BigInteger
-    streamed_usd6: BigInteger = Field(description="Of that, passed on to the share's stream.")
+    streamed_usd6: BigInteger = Field(description="The part passed on to the share's stream.")
 
 
 class WaterfallAnswer(Model):
@@ -90,14 +90,14 @@ class PortfolioShare(Model):
     supply_units: BigInteger = Field(description="Shares of all holders.")
     pledged_units: BigInteger
     assigned_units: BigInteger = Field(
-        description="Of the pledged ones, those whose income goes to somebody else."
+        description="Pledged shares whose income goes to somebody else."
     )
-    frozen_units: BigInteger = Field(description="By order; can be more than `units`.")
+    frozen_units: BigInteger = Field(description="Frozen by a legal order; can exceed `units`.")
     is_frozen: bool = Field(description="Whether an order also holds the income.")
-    claimable_usd6: BigInteger = Field(description="What a claim would pay; 0 if `isFrozen`.")
+    claimable_usd6: BigInteger = Field(description="The amount that a claim pays; 0 if `isFrozen`.")
     held_usd6: BigInteger = Field(description="Income that cannot be claimed while `isFrozen`.")
     claimed_usd6: BigInteger
-    earned_usd6: BigInteger = Field(description="The sum of these three.")
+    earned_usd6: BigInteger = Field(description="Claimable, held and claimed income together.")
     payee: Account = Field(description="Where claims are paid to.")
     rates: list[IncomeRate] = Field(
         description="How `earnedUsd6` grows from the block on, also while `isFrozen`. The last rate"
@@ -130,7 +130,7 @@ class PaidIncome(Model):
     )
     amount_usd6: BigInteger
     account: Account = Field(
-        description="Whose income it was. Not `owner` if `owner` replaced this lost wallet."
+        description="The wallet that earned it: `owner`, or a lost one that `owner` replaced."
     )
     paid_to: Account
     paid_at: int = Field(description="Unix seconds.")

@@ -125,7 +125,7 @@ def uptime_table(page: ClusterPage, age_seconds: int, is_stale: bool) -> Table:
     numbers(table, "value")
     for row in (
         ("availability", percent(meters.available_gpu_seconds, contracted)),
-        ("billable utilisation", billable if page.is_billing_known else "not reported"),
+        ("paid time", billable if page.is_billing_known else "not reported"),
         ("energy, before PUE", _kwh(meters.energy_wh)),
         ("last final hour", _hour(meters.epoch) if meters.epoch else "none"),
         ("age of the reading", _age(age_seconds) + (" [red]stale[/red]" if is_stale else "")),

@@ -125,7 +125,7 @@ async def get_end_lease(request: Request, lease: str) -> Response:
     return await simulated_step(request, plans.plan_end, parse_id(lease))
 
 
-@routes.api("/v1/portfolio/{address}/leases", HeldLeasesAnswer, "Leases", 400)
+@routes.api("/v1/portfolio/{address}/leases", HeldLeasesAnswer, "List an address's leases", 400)
 async def get_held_leases(
     request: Request, address: AddressPath, before: BeforeQuery = UINT32_MAX, limit: LimitQuery = 50
 ) -> Response:
@@ -142,7 +142,7 @@ async def get_held_leases(
     return answer(request, found)
 
 
-@routes.api("/v1/leases/{id}", LeaseAnswer, "One lease", 404)
+@routes.api("/v1/leases/{id}", LeaseAnswer, "Get a lease", 404)
 async def get_lease(request: Request, lease_id: _LeaseId) -> Response:
     """The lease's terms, each settlement with its refund, and announced curtailments."""
     cache = site_of(request).get(LeaseCache)
@@ -154,7 +154,7 @@ async def get_lease(request: Request, lease_id: _LeaseId) -> Response:
     return answer(request, lease_answer(block, lease, deferred, curtailments))
 
 
-@routes.api("/v1/index", PriceIndexAnswer, "The price of a GPU-hour")
+@routes.api("/v1/index", PriceIndexAnswer, "Get the GPU price index")
 async def get_index(
     request: Request,
     model: Annotated[str, Query(max_length=32, description="Default: each GPU model.")] = "",

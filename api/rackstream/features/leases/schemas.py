@@ -32,14 +32,14 @@ class ListedLease(Model):
     phase: LeasePhase
     holder: Account
     gpus: int
-    price_usd6: BigInteger = Field(description="Of a GPU-hour.")
+    price_usd6: BigInteger = Field(description="Price of a GPU-hour.")
     starts_at: int
     ends_at: int
     settled_until: int
     paid_usd6: BigInteger
     held_usd6: BigInteger = Field(description="The rent of the hours that are not settled.")
-    earned_usd6: BigInteger = Field(description="By the cluster, with the fee for an early end.")
-    refunded_usd6: BigInteger = Field(description="For missing GPU time and an early end.")
+    earned_usd6: BigInteger = Field(description="The cluster's rent, plus any early-end fee.")
+    refunded_usd6: BigInteger = Field(description="Refunds for missing GPU time and an early end.")
 
 
 class HeldLeasesAnswer(Model):
@@ -51,7 +51,7 @@ class HeldLeasesAnswer(Model):
 class SettledHours(Model):
     starts_at: int
     ends_at: int
-    holder: Account = Field(description="The refund is this account's.")
+    holder: Account = Field(description="The account that gets the refund.")
     is_stated: bool = Field(description="False if the hours were overdue and count as delivered.")
     missing_gpu_seconds: int
     refund_usd6: BigInteger
@@ -62,7 +62,7 @@ class SettledHours(Model):
 class CurtailedHours(Model):
     starts_at: int
     ends_at: int
-    gpus: int = Field(description="Of the whole cluster.")
+    gpus: int = Field(description="GPUs switched off in the whole cluster.")
 
 
 class LeaseAnswer(ListedLease):
@@ -79,19 +79,19 @@ class LeaseAnswer(ListedLease):
 
 class PriceInput(Model):
     lease_id: int
-    block_number: int = Field(description="Of its `Rented` event.")
+    block_number: int = Field(description="The block of its `Rented` event.")
     region: str
     lessee: Account
-    gpu_hours: int = Field(description="Without those that an early end cut off.")
+    gpu_hours: int = Field(description="GPU-hours rented, less those cut by an early end.")
     price_usd6: BigInteger
-    is_related: bool = Field(description="If true, it does not count.")
+    is_related: bool = Field(description="Related leases do not count for the index.")
 
 
 class ListedGpuPrice(Model):
     gpu_model: str
     region: str | None = Field(description="Null for all regions together.")
     status: Literal["published", "too-few"]
-    median_usd6: BigInteger | None = Field(description="Of a GPU-hour; null if there are too few.")
+    median_usd6: BigInteger | None = Field(description="Per GPU-hour; null with too few leases.")
     leases: int = Field(description="Those that count.")
     lessees: int
     gpu_hours: int
@@ -109,8 +109,8 @@ class PriceIndexAnswer(Model):
 class LeaseDetails(LeaseAnswer):
     """`rackstream lease view --json`: the API's answer, and what a lessee needs to log in."""
 
-    host: str | None = Field(description="Of the newest assignment; null before the first.")
-    ssh_key: str = Field(description="As the holder published it; empty if there is none.")
+    host: str | None = Field(description="The login host; null until GPUs are assigned.")
+    ssh_key: str = Field(description="The holder's published key; empty if there is none.")
 
 
 class ListedLeaseOffer(Model):
@@ -121,7 +121,7 @@ class ListedLeaseOffer(Model):
     gpu_model: str
     region: str
     gpus_left: int
-    price_usd6: BigInteger = Field(description="Of a GPU-hour.")
+    price_usd6: BigInteger = Field(description="Price of a GPU-hour.")
     starts_at: int
     ends_at: int
     min_hours: int

@@ -133,7 +133,7 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
     return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
 
 
-@routes.api("/v1/clusters/{id}/loans", LoansAnswer, "A cluster's loans", 404)
+@routes.api("/v1/clusters/{id}/loans", LoansAnswer, "List a cluster's loans", 404)
 async def get_loans(request: Request, cluster_id: ClusterIdPath) -> Response:
     """Returns debt, schedule, loan to value, debt service coverage, and pending calls."""
     cache = site_of(request).get(LoanCache)

@@ -40,21 +40,21 @@ class ClusterLoan(Model):
     loan: Account = Field(description="Address of the Facility.")
     name: str
     is_open: bool = Field(description="Whether its terms are set. All else is 0 before.")
-    principal_usd6: BigInteger = Field(description="Most that is lent.")
+    principal_usd6: BigInteger = Field(description="The maximum amount of the loan.")
     rate_bps: int = Field(description="Simple interest a year, in 1/10,000.")
     lend_until: int
     starts_at: int = Field(description="When repayment begins.")
-    grace_seconds: int = Field(description="It is in default once it is later than that.")
+    grace_seconds: int = Field(description="The loan is in default once it is later than this.")
     lent_usd6: BigInteger
     debt_usd6: BigInteger = Field(description="Principal and interest owed now.")
-    paid_usd6: BigInteger = Field(description="Paid so far.")
-    lendable_usd6: BigInteger = Field(description="What can be lent now.")
-    late_seconds: int = Field(description="How long ago the present debt was in order.")
+    paid_usd6: BigInteger = Field(description="Total paid to lenders so far.")
+    lendable_usd6: BigInteger = Field(description="The amount that can be lent now.")
+    late_seconds: int = Field(description="Seconds by which payments are behind schedule.")
     is_in_default: bool
     is_swept: bool = Field(description="Whether all income repays it.")
     schedule: list[DueInstalment] = Field(description="Empty until somebody has lent.")
-    agent: Account = Field(description="Acts for the lenders.")
-    agent_stake_usd6: BigInteger = Field(description="Of the debt, what is owed to the agent.")
+    agent: Account = Field(description="The account that acts for the lenders.")
+    agent_stake_usd6: BigInteger = Field(description="The part of the debt owed to the agent.")
     warnings: list[str] = Field(description="Risks for lenders under contracts before 0.4.0.")
 
 
@@ -68,7 +68,7 @@ class DebtCoverage(Model):
 
     since: int
     until: int
-    earned_usd6: BigInteger = Field(description="Distributed in this time after running cost.")
+    earned_usd6: BigInteger = Field(description="Income in this period, after running cost.")
     due_usd6: BigInteger = Field(description="Due to lenders in this time.")
     ratio_bps: int | None = Field(description="In 1/10,000, rounded down.")
 
@@ -76,9 +76,9 @@ class DebtCoverage(Model):
 class OfficeConsent(Model):
     office: OfficeName
     account: Account
-    agreed: bool = Field(description="False if it objected.")
+    agreed: bool = Field(description="False if the office objected.")
     given_at: int
-    lapses_at: int = Field(description="It counts as silence from then on.")
+    lapses_at: int = Field(description="Unix second at which this answer expires.")
 
 
 class CallTerm(Model):
@@ -90,7 +90,7 @@ class WaitingCall(Model):
     """A call that offices have agreed to, and that is not executed yet."""
 
     id: Hash
-    title: str = Field(description="What it does, in words.")
+    title: str = Field(description="A description of the call.")
     terms: list[CallTerm]
     target: Account
     data: str = Field(pattern="^0x[0-9a-f]*$", description="Calldata for `target`.")
@@ -106,17 +106,17 @@ class LoansAnswer(Model):
 
     block: AnswerBlock
     cluster_id: int
-    debt_usd6: BigInteger = Field(description="Of all loans.")
+    debt_usd6: BigInteger = Field(description="Total debt of all loans.")
     value_usd6: BigInteger = Field(description="Cost of the accepted GPUs less depreciation.")
     loan_to_value_bps: int | None = Field(
         description="`debtUsd6` ÷ `valueUsd6` in 1/10,000, rounded up; null without accepted GPUs."
     )
     coverage: DebtCoverage | None = Field(
-        description="Of the last 30 days; null until a day after repayment has begun."
+        description="Coverage of the last 30 days; null until a day after repayment has begun."
     )
     loans: list[ClusterLoan] = Field(description="By seniority.")
     waiting_calls: list[WaitingCall]
-    promises: list[OfferingTerm] = Field(description="Show them to a lender.")
+    promises: list[OfferingTerm] = Field(description="Show these promises to a lender.")
 
 
 def loans_answer(

@@ -70,7 +70,7 @@ class LoanWatch(TaskFinder):
         self._min_coverage_bps = min_coverage_bps
         self._late = context.gauge(
             "loan_late_seconds",
-            "How long ago the present debt of a loan would have been in order.",
+            "Seconds by which a loan's payments are behind schedule.",
             "cluster",
             "loan",
         )

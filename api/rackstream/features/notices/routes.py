@@ -25,7 +25,7 @@ from rackstream.schemas import answer_block
 routes: Final = Routes(Path(__file__).parent, "clusters", {"marks": marks})
 
 
-@routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "What its investors must know", 404)
+@routes.api("/v1/clusters/{id}/notices", NoticesAnswer, "List a cluster's notices", 404)
 async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Response:
     """Show these notices to anybody who is about to invest in the cluster."""
     site = site_of(request)
@@ -34,7 +34,7 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Re
     return answer(request, notices_answer(reading.block, notices))
 
 
-@routes.api("/v1/clusters/{id}/protections", ProtectionsAnswer, "What protects its investors", 404)
+@routes.api("/v1/clusters/{id}/protections", ProtectionsAnswer, "List investors' protections", 404)
 async def get_protections(
     request: Request, cluster_id: ClusterIdPath, party: Party = "holders"
 ) -> Response:

@@ -14,7 +14,7 @@ from rackstream.schemas import AnswerBlock, Model, answer_block
 
 
 class ListedNotice(Model):
-    id: str = Field(description="The same for as long as the notice stands.")
+    id: str = Field(description="Stays the same for as long as the notice applies.")
     kind: str = Field(description="Such as `late-loan`. Later releases can add kinds.")
     weight: Literal["info", "warning", "alert"]
     cluster_id: int | None = Field(description="Null if it concerns the wallet in all clusters.")
@@ -28,7 +28,7 @@ class ListedNotice(Model):
 
 class NoticesAnswer(Model):
     block: AnswerBlock
-    notices: list[ListedNotice] = Field(description="The heaviest first, then by deadline.")
+    notices: list[ListedNotice] = Field(description="The most severe first, then by deadline.")
 
 
 class ListedProtection(Model):

@@ -95,7 +95,7 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
     "--shares", type=click.IntRange(1, 2**48 - 1), required=True, help="Number of whole shares."
 )
 @click.option(
-    "--investor", type=Wallet(), help="Gets the shares, and any refund. Default: the payer."
+    "--investor", type=Wallet(), help="Who gets the shares and any refund. Default: the payer."
 )
 @click.option(
     "--in-all",

@@ -112,7 +112,7 @@ async def get_offerings(
     return answer(request, offerings_answer(reading.block, len(offered), last, shown))
 
 
-@routes.api("/v1/offerings/{clusterId}", OfferingAnswer, "One offering", 404)
+@routes.api("/v1/offerings/{clusterId}", OfferingAnswer, "Get an offering", 404)
 async def get_offering(request: Request, cluster_id: _OfferedClusterPath) -> Response:
     """Returns the terms, subscriptions, escrow, and how much of the hardware is accepted."""
     cache = site_of(request).get(OfferingCache)

@@ -23,18 +23,18 @@ class ListedOffering(Model):
     cluster_id: int
     state: State
     is_open: bool = Field(description="Whether investors can subscribe now.")
-    price_usd6: BigInteger = Field(description="Of a share.")
+    price_usd6: BigInteger = Field(description="Price of a share.")
     soft_cap_shares: int = Field(description="Fewest shares that must be issued.")
-    hard_cap_shares: int = Field(description="Most shares that can be subscribed.")
+    hard_cap_shares: int = Field(description="The most shares that can be subscribed.")
     subscribed_shares: int
     issued_shares: int
     subscribers: int = Field(description="Investors, whatever the number of their wallets.")
-    closes_at: int = Field(description="Nobody can subscribe from then on.")
-    deliver_by: int = Field(description="The cluster must be live by then.")
+    closes_at: int = Field(description="Unix second at which subscriptions close.")
+    deliver_by: int = Field(description="Unix second by which the cluster must be live.")
     on_order_bps: Bps = Field(description="Part that the payee gets when the shares are sold.")
     escrow_usd6: BigInteger
     released_usd6: BigInteger = Field(description="Paid to the payee.")
-    returned_usd6: BigInteger = Field(description="Of that, given back.")
+    returned_usd6: BigInteger = Field(description="The part that the payee has given back.")
     refunded_usd6: BigInteger
     planned_gpus: int
     accepted_gpus: int = Field(description="GPUs that have passed their test.")
@@ -57,13 +57,13 @@ class OfferingTerm(Model):
 class OfferingAnswer(ListedOffering):
     block: AnswerBlock
     vehicle: Account = Field(description="The contract that issues the cluster's shares.")
-    payee: Account = Field(description="Who is paid for the hardware.")
+    payee: Account = Field(description="The supplier, who is paid for the hardware.")
     prospectus: Hash = Field(description="SHA-256.")
     prospectus_path: str | None = Field(
         description="Where this server has the file with that hash; null if it has none."
     )
     terms: list[OfferingTerm] = Field(description="All terms, in words. Show them to a subscriber.")
-    promises: dict[str, list[OfferingTerm]] = Field(description="To holders, lenders and supplier.")
+    promises: dict[str, list[OfferingTerm]] = Field(description="The promises to each party.")
     releasable_usd6: BigInteger = Field(description="Due to the payee and not paid yet.")
     hardware_price_usd6: BigInteger
     test_ends_with: int = Field(

@@ -19,13 +19,11 @@ if TYPE_CHECKING:
 
 @click.argument("cluster_id", metavar="[CLUSTER]", type=ID, required=False)
 @click.option("--file", "path", type=InputFile(), help="A cluster's file. It needs no chain.")
-@click.option(
-    "--price", metavar="DOLLARS", help="Of a share. Default: the market's or the issue's."
-)
-@click.option("--rent", metavar="DOLLARS", help="Of a busy GPU-hour today.")
+@click.option("--price", metavar="DOLLARS", help="Share price. Default: market or issue price.")
+@click.option("--rent", metavar="DOLLARS", help="Today's rent for a sold GPU-hour.")
 @click.option("--utilisation", metavar="PERCENT", help="The part of the GPU-hours that is sold.")
-@click.option("--rent-change", metavar="PERCENT", help="A year, such as -15%. Gives one case.")
-@click.option("--resale", metavar="DOLLARS", help="Of one GPU at the end of its life. Default: 0.")
+@click.option("--rent-change", metavar="PERCENT", help="Per year, such as -15%. Gives one case.")
+@click.option("--resale", metavar="DOLLARS", help="Price of a GPU at its end of life. Default: 0.")
 async def _show(run: Run, cluster_id: int, path: None, **typed: object) -> None:
     """Show what $1,000 returns if rents stay flat, or fall by 10 % or 20 % a year.
 

@@ -214,7 +214,7 @@ def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
         span = deal.busy_wh - deal.idle_wh
         idle_wh = income.energy_wh // income.measured_hours - span * busy_bps // BPS
         deal = replace(deal, idle_wh=idle_wh, busy_wh=idle_wh + span)
-    notes = ["Rent, utilisation and energy are measured, over the last 30 days at most."]
+    notes = ["Rent and energy are measured over up to 30 days. Busy hours count as hours sold."]
     if income.related_usd6:
         notes.append(f"{dollars(income.related_usd6)} from related parties is left out.")
     if outside:

@@ -81,13 +81,13 @@ async def _read(request: Request, cluster_id: int) -> Prospects:
     return await site.get(OutlookReader).read(await site.get(ChainReader).latest(), cluster_id)
 
 
-@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "What a cluster's shares return", 400, 404)
+@routes.api("/v1/clusters/{id}/outlook", OutlookAnswer, "Get the expected return", 400, 404)
 async def get_outlook(
     request: Request,
     cluster_id: ClusterIdPath,
     price: Annotated[str, Query(description="Dollars a share.")] = "",
     rent: Annotated[str, Query(description="Dollars a busy GPU-hour.")] = "",
-    utilisation: Annotated[str, Query(description="Per cent.")] = "",
+    utilisation: Annotated[str, Query(description="Hours sold, in per cent.")] = "",
     resale: Annotated[str, Query(description="Dollars a GPU, after the last month.")] = "",
     change: Annotated[str, Query(alias="rentChange", description="Per cent a year.")] = "",
 ) -> Response:
@@ -99,7 +99,7 @@ async def get_outlook(
     return answer(request, outlook_answer(outlook, found))
 
 
-@routes.api("/v1/clusters/{id}/payers", PayersAnswer, "Who pays a cluster", 404)
+@routes.api("/v1/clusters/{id}/payers", PayersAnswer, "Get a cluster's income sources", 404)
 async def get_payers(request: Request, cluster_id: ClusterIdPath) -> Response:
     """The income of the last 30 days by its source, set against the GPUs' work, and the offices."""
     return answer(request, payers_answer(await _read(request, cluster_id)))

@@ -37,7 +37,7 @@ class OutlookCase(Model):
     payback_month: int | None
     lowest_dscr_bps: int | None = Field(description="Null without loans.")
     default_month: int | None
-    break_even_rent_usd6: BigInteger | None = Field(description="Today's, for a return of zero.")
+    break_even_rent_usd6: BigInteger | None = Field(description="Today's rent for a zero return.")
     months: list[OutlookMonth]
 
 
@@ -45,15 +45,15 @@ class OutlookAnswer(Model):
     """A calculation, not advice or a promise. If `cases` is empty, `missing` says why."""
 
     block: AnswerBlock | None = Field(description="Null for a cluster's file.")
-    basis: Basis = Field(description="The source of rent and utilisation.")
-    price_usd6: BigInteger = Field(description="Of a share.")
-    rent_usd6: BigInteger = Field(description="Of a busy GPU-hour today.")
-    outside_usd6: BigInteger = Field(description="The part of it that the operator reported.")
+    basis: Basis = Field(description="The source of the rent and the hours sold.")
+    price_usd6: BigInteger = Field(description="Price of a share.")
+    rent_usd6: BigInteger = Field(description="Today's rent for a sold GPU-hour.")
+    outside_usd6: BigInteger = Field(description="The part of the rent that the operator reported.")
     index_usd6: BigInteger | None = Field(description="The lease price index of the GPU model.")
-    utilisation_bps: int
-    resale_usd6: BigInteger = Field(description="Of one GPU, after the last month.")
+    utilisation_bps: int = Field(description="The part of all GPU-hours assumed to be sold.")
+    resale_usd6: BigInteger = Field(description="Resale price of one GPU, after the last month.")
     notes: list[str]
-    warning: str | None = Field(description="Set if there is too little to go on.")
+    warning: str | None = Field(description="Set if too little is measured to rely on.")
     missing: str | None
     cases: list[OutlookCase]
 
@@ -63,9 +63,9 @@ class PayersAnswer(Model):
 
     block: AnswerBlock
     hours: int
-    inference_usd6: BigInteger = Field(description="Before fees and royalties.")
+    inference_usd6: BigInteger = Field(description="Inference income, before fees and royalties.")
     leases_usd6: BigInteger
-    outside_usd6: BigInteger = Field(description="Reported by the operator.")
+    outside_usd6: BigInteger = Field(description="Outside income, as the operator reports it.")
     payers: int
     largest_bps: int = Field(description="The largest payer's part of what the payers paid.")
     related_usd6: BigInteger

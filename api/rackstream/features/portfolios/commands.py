@@ -116,7 +116,7 @@ async def list_notices(run: Run, owner: Address | None) -> None:
     default=50,
     show_default=True,
     metavar="PERCENT",
-    help="Skip offers that are further above the share's book value.",
+    help="Skip offers that exceed book value by more than this.",
 )
 @click.option(
     "--name", default="", help="Makes it a new purchase, if you bought this amount before."

@@ -134,7 +134,7 @@ async def get_purchase(
 
 
 @routes.api(
-    "/v1/portfolio/{address}/valuation", ValuationAnswer, "Book value and concentration", 400
+    "/v1/portfolio/{address}/valuation", ValuationAnswer, "Get value and concentration", 400
 )
 async def get_valuation(
     request: Request,
@@ -152,7 +152,7 @@ async def get_valuation(
     return answer(request, valuation_answer(reading.block, valuation))
 
 
-@routes.api("/v1/portfolio/{address}/positions", PositionsAnswer, "Cost, worth and gain", 400)
+@routes.api("/v1/portfolio/{address}/positions", PositionsAnswer, "List positions", 400)
 async def get_positions(request: Request, address: AddressPath) -> Response:
     """Each holding of an address, their total, and the trades behind them."""
     site, owner = site_of(request), parse_address(address, "address")
@@ -161,7 +161,7 @@ async def get_positions(request: Request, address: AddressPath) -> Response:
     return answer(request, positions_answer(account, await reader.positions(reading, account)))
 
 
-@routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "What an investor must know", 400)
+@routes.api("/v1/portfolio/{address}/notices", NoticesAnswer, "List an address's notices", 400)
 async def get_notices(request: Request, address: AddressPath) -> Response:
     """The notices of an address, and of the clusters in which it has a stake. They can be a minute
     old. Without `/v1`, and with `.atom` or `.ics`, the path has them as a feed or a calendar."""
@@ -204,7 +204,7 @@ async def get_purchase_plan(
     dollars: Annotated[
         str, Query(max_length=30, description="The most to spend.", examples=["10000"])
     ],
-    cap: Annotated[int, Query(ge=1, le=100, description="Per cent for one operator.")] = 40,
+    cap: Annotated[int, Query(ge=1, le=100, description="Cap per operator, in %.")] = 40,
     premium: Annotated[
         int, Query(ge=0, le=MAX_PREMIUM_PERCENT, description="Per cent above book value, at most.")
     ] = 50,

@@ -43,7 +43,7 @@ class PositionAmounts(Model):
         description="Null if a transfer makes the cost unknown."
     )
     known_gain_usd6: SignedInteger = Field(description="The gain without what was transferred.")
-    bid_gain_usd6: SignedInteger | None = Field(description="Null also unless `unbidUnits` is 0.")
+    bid_gain_usd6: SignedInteger | None = Field(description="Also null if `unbidUnits` is not 0.")
 
 
 class ListedPosition(PositionAmounts):
@@ -59,7 +59,7 @@ class ListedEntry(Model):
     time: int
     cluster_id: int
     kind: EntryKind
-    units: SignedInteger = Field(description="For a loan, its vault shares.")
+    units: SignedInteger = Field(description="Shares; for a loan, its vault shares.")
     amount_usd6: SignedInteger
     transaction: Hash
 
@@ -76,7 +76,7 @@ class ListedExposure(Model):
     name: str
     cluster_ids: list[int]
     book_usd6: BigInteger
-    part_bps: Bps = Field(description="Of the portfolio's book value, rounded down.")
+    part_bps: Bps = Field(description="Its part of the portfolio's book value, rounded down.")
 
 
 class ConvertedAmounts(Model):
@@ -112,8 +112,8 @@ class PlannedTrade(Model):
     operators: list[Account]
     offer_id: Hash
     units: BigInteger
-    price_usd6: BigInteger = Field(description="Of a whole share.")
-    book_usd6: BigInteger = Field(description="Of a whole share.")
+    price_usd6: BigInteger = Field(description="Price of a whole share.")
+    book_usd6: BigInteger = Field(description="Book value of a whole share.")
     cost_usd6: BigInteger
 
 
@@ -121,8 +121,8 @@ class PurchaseAnswer(Model):
     """A purchase that is spread across clusters. The three amounts add up to its budget."""
 
     block: AnswerBlock
-    spent_usd6: BigInteger = Field(description="By earlier trades of this purchase.")
-    cost_usd6: BigInteger = Field(description="Of `trades`.")
+    spent_usd6: BigInteger = Field(description="Spent by earlier trades of this purchase.")
+    cost_usd6: BigInteger = Field(description="Total cost of `trades`.")
     unplaced_usd6: BigInteger
     trades: list[PlannedTrade]
     notes: list[str]

@@ -62,7 +62,7 @@ def bill_options(function: Function) -> Function:
     options: list[Callable[[Function], Function]] = [
         click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
         click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),
-        click.option("--usd-rate", type=SixDecimals(), help="Dollars for one of its currency."),
+        click.option("--usd-rate", type=SixDecimals(), help="Dollars per unit of its currency."),
         layout_option("price=NAME,only=COLUMN=VALUE,dates=day-first"),
         click.option("--surcharge", type=SixDecimals(), help="Dollars a kWh on top: fees, taxes."),
         click.option("--hourly", is_flag=True, help="Show each hour instead of each day."),
@@ -106,7 +106,7 @@ async def pay(run: Run, cluster_id: int, **options: Any) -> None:
 @power.sends("curtail", signer=OPERATOR)
 @cluster_argument
 @click.option(
-    "--gpus", type=click.IntRange(0), required=True, help="So many GPUs will be off; 0 withdraws."
+    "--gpus", type=click.IntRange(0), required=True, help="Number of GPUs off; 0 withdraws."
 )
 @start_option(required=True)
 @end_option(required=True)

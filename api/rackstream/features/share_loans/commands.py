@@ -88,7 +88,7 @@ async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
 
 @share_loan.sends("offer", signer="the lender")
 @cluster_argument
-@click.option("--dollars", type=SixDecimals(), required=True, help="For all borrowers together.")
+@click.option("--dollars", type=SixDecimals(), required=True, help="Total for all borrowers.")
 @click.option(
     "--limit", type=SixDecimals(), required=True, help="The most that you lend on a share."
 )

@@ -263,7 +263,7 @@ def _cluster_id(request: Request) -> int:
 @routes.api(
     "/v1/clusters/{id}/share-loan-offers",
     ShareLoanOffersAnswer,
-    "Open offers of loans against shares",
+    "List offers of share loans",
     404,
 )
 async def get_share_loan_offers(
@@ -284,9 +284,7 @@ async def get_share_loan_offers(
     return answer(request, found)
 
 
-@routes.api(
-    "/v1/clusters/{id}/share-loans", ShareLoansAnswer, "Loans against a cluster's shares", 404
-)
+@routes.api("/v1/clusters/{id}/share-loans", ShareLoansAnswer, "List a cluster's share loans", 404)
 async def get_share_loans(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
@@ -307,7 +305,11 @@ async def get_share_loans(
 
 
 @routes.api(
-    "/v1/clusters/{id}/share-loans/{address}", ShareLoanAnswer, "One loan against shares", 400, 404
+    "/v1/clusters/{id}/share-loans/{address}",
+    ShareLoanAnswer,
+    "Get a share loan",
+    400,
+    404,
 )
 async def get_share_loan(
     request: Request,
@@ -337,7 +339,7 @@ async def get_share_loan(
 @routes.api(
     "/v1/portfolio/{address}/share-loans",
     AccountShareLoansAnswer,
-    "An account's loans against shares",
+    "List an account's share loans",
     400,
 )
 async def get_account_share_loans(

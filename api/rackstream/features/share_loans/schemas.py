@@ -24,7 +24,7 @@ class ListedShareLoanOffer(Model):
     maker: Account = Field(description="The lender.")
     taker: Account = Field(description="The only account that may borrow; zero for any holder.")
     cluster_id: int
-    amount_usd6: BigInteger = Field(description="For all borrowers together.")
+    amount_usd6: BigInteger = Field(description="The total offered to all borrowers together.")
     min_usd6: BigInteger = Field(description="The smallest loan.")
     limit_usd6: BigInteger = Field(description="The most that is lent on a whole share.")
     rate_bps: Bps = Field(description="Simple interest for 365 days.")
@@ -33,7 +33,7 @@ class ListedShareLoanOffer(Model):
     salt: int
     left_usd6: BigInteger
     covered_usd6: BigInteger = Field(
-        description="Of what is left, what the maker's balance and allowance cover."
+        description="The part of the remainder that the maker's balance and allowance cover."
     )
 
 
@@ -59,7 +59,7 @@ class ListedShareLoan(Model):
     offer_id: Hash
     rate_bps: Bps
     notice_days: int
-    limit_usd6: BigInteger = Field(description="The offer's, for a whole share.")
+    limit_usd6: BigInteger = Field(description="The offer's lending limit for a whole share.")
     borrowed_at: int
     borrowed_usd6: BigInteger
     debt_usd6: BigInteger = Field(description="Principal and interest at the block's time.")
@@ -67,12 +67,12 @@ class ListedShareLoan(Model):
     principal_paid_usd6: BigInteger
     forgiven_usd6: BigInteger
     collateral_units: BigInteger = Field(description="The shares in the loan wallet.")
-    frozen_units: BigInteger = Field(description="Of those, what an order has frozen.")
-    uncollected_usd6: BigInteger = Field(description="What `collect` would pay out.")
+    frozen_units: BigInteger = Field(description="The shares in the loan wallet that are frozen.")
+    uncollected_usd6: BigInteger = Field(description="The amount that `collect` would pay out.")
     notice_ends_at: int | None = Field(description="When the auction starts; null unless called.")
     for_sale_units: BigInteger = Field(description="The collateral that can be bought now.")
-    price_usd6: BigInteger | None = Field(description="Of a whole share; null if none is for sale.")
-    floor_usd6: BigInteger = Field(description="No share can be sold for less now.")
+    price_usd6: BigInteger | None = Field(description="Per whole share; null if none is for sale.")
+    floor_usd6: BigInteger = Field(description="The lowest price at which a share can be sold now.")
 
 
 class ShareLoansAnswer(Model):
@@ -101,8 +101,8 @@ class ShareLoanEvent(Model):
     name: str = Field(description="The event's name in `IShareLoans`.")
     time: int
     transaction: Hash
-    text: str = Field(description="For people. The wording can change.")
-    arguments: dict[str, str] = Field(description="The event's, by their names in `IShareLoans`.")
+    text: str = Field(description="A description for people. Its wording can change.")
+    arguments: dict[str, str] = Field(description="The event's arguments, as in `IShareLoans`.")
 
 
 class ShareLoanAnswer(ListedShareLoan):

@@ -42,7 +42,7 @@ async def holders_page(request: Request, cluster_id: str, after: str | None = No
     )
 
 
-@routes.api("/v1/clusters/{id}/holders", HoldersAnswer, "Who holds a cluster's shares", 400, 404)
+@routes.api("/v1/clusters/{id}/holders", HoldersAnswer, "List a cluster's holders", 400, 404)
 async def get_holders(
     request: Request, cluster_id: ClusterIdPath, after: CursorQuery = None, limit: LimitQuery = 50
 ) -> Response:

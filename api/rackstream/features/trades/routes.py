@@ -154,7 +154,7 @@ async def get_cancel_offer(request: Request, address: str, offer: str = "") -> R
     return await next_step(request, await _planner(request).cancel(maker, chosen(offer)))
 
 
-@routes.api("/v1/clusters/{id}/offers", ShareOffersAnswer, "Open offers", 404)
+@routes.api("/v1/clusters/{id}/offers", ShareOffersAnswer, "List open offers", 404)
 async def get_offers(
     request: Request, cluster_id: ClusterIdPath, after: AfterQuery = 0, limit: LimitQuery = 50
 ) -> Response:
@@ -174,7 +174,7 @@ async def get_offers(
     return answer(request, found)
 
 
-@routes.api("/v1/clusters/{id}/trades", TradesAnswer, "Trades of shares", 404)
+@routes.api("/v1/clusters/{id}/trades", TradesAnswer, "List trades", 404)
 async def get_trades(
     request: Request,
     cluster_id: ClusterIdPath,
@@ -193,7 +193,7 @@ async def get_trades(
     return answer(request, found)
 
 
-@routes.api("/v1/clusters/{id}/yield", YieldAnswer, "Price and yield of a share", 404)
+@routes.api("/v1/clusters/{id}/yield", YieldAnswer, "Get a share's price and yield", 404)
 async def get_yield(request: Request, cluster_id: ClusterIdPath) -> Response:
     """The holders' income of the last 30 days, scaled to a year, ÷ the price of all shares. For a
     younger cluster, and on a server without a database, the period begins when it went live."""

@@ -25,12 +25,12 @@ class ListedShareOffer(Model):
     is_sale: bool = Field(description="Whether the maker sells.")
     offered_units: BigInteger
     min_units: BigInteger = Field(description="The smallest trade.")
-    price_usd6: BigInteger = Field(description="Of a whole share.")
+    price_usd6: BigInteger = Field(description="Price of a whole share.")
     expires_at: int
     salt: int
     left_units: BigInteger
     covered_units: BigInteger = Field(
-        description="Of those left, what the maker's balance and allowance cover."
+        description="The remaining shares that the maker's balance and allowance cover."
     )
 
 
@@ -39,7 +39,7 @@ class ShareOffersAnswer(Model):
     total: int = Field(description="Number of the cluster's open offers.")
     next: int | None = Field(description="`after` of the next page; null on the last one.")
     offers: list[ListedShareOffer]
-    promises: list[OfferingTerm] = Field(description="Show them to a buyer.")
+    promises: list[OfferingTerm] = Field(description="Show these promises to a buyer.")
 
 
 class ListedTrade(Model):
@@ -48,7 +48,7 @@ class ListedTrade(Model):
     seller: Account
     buyer: Account
     units: BigInteger
-    price_usd6: BigInteger = Field(description="Of a whole share.")
+    price_usd6: BigInteger = Field(description="Price of a whole share.")
     amount_usd6: BigInteger
     time: int
     transaction: Hash
@@ -68,9 +68,9 @@ class MeasuredYield(Model):
     is_too_short: bool = Field(description="Whether the period is shorter than 30 days.")
     income_usd6: BigInteger = Field(description="Assigned to all holders in this period.")
     value_usd6: BigInteger = Field(description="All shares at `priceUsd6`.")
-    yield_bps: BigInteger = Field(description="A year, rounded down.")
+    yield_bps: BigInteger = Field(description="Yearly yield, rounded down.")
     write_off_bps: BigInteger | None = Field(
-        description="A year ÷ the rest of the hardware's life; null once that is over."
+        description="Yearly write-off: a year ÷ the hardware's remaining life; null after it."
     )
 
 
@@ -81,7 +81,7 @@ class YieldAnswer(Model):
     bid_usd6: BigInteger | None = Field(description="The price at which anyone can sell $1,000.")
     price_usd6: BigInteger | None = Field(description="The price of the yield: `askUsd6`.")
     measured: MeasuredYield | None = Field(
-        description="Null without a price, in the first hour, and unless the cluster operates."
+        description="Null without a price, in the first hour, or if the cluster is not operating."
     )
 
 

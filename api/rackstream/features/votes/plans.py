@@ -51,8 +51,8 @@ _PROCEDURE: Final = (
 _HAND_OVER: Final = (
     "The holders take the sponsor’s seat: they give its consents and objections by vote. The"
     " sponsor cannot take it back.",
-    "Changes still need the trustee and the lenders’ agent. The holders’ silence is passed after 90"
-    " days, as the sponsor’s is. Sales stay without an auction.",
+    "Changes still need the trustee and the lenders’ agent. They proceed after 90 days if the"
+    " holders do not answer. Sales stay without an auction.",
     "The sponsor becomes a declared related party, so its own shares have no vote.",
 )
 

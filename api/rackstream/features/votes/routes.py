@@ -145,7 +145,7 @@ async def get_execute(request: Request, clusters: str, proposal: str) -> Respons
     return await simulated_step(request, plans.execute, parse_clusters(clusters)[0], proposal)
 
 
-@routes.api("/v1/clusters/{id}/votes", VotesAnswer, "A cluster's proposals", 404)
+@routes.api("/v1/clusters/{id}/votes", VotesAnswer, "List a cluster's proposals", 404)
 async def get_votes(request: Request, cluster_id: ClusterIdPath) -> Response:
     """The cluster's proposals, each with its calls, its effect in dollars and its votes."""
     site = site_of(request)
@@ -154,7 +154,7 @@ async def get_votes(request: Request, cluster_id: ClusterIdPath) -> Response:
     return answer(request, votes_answer(reading.block, cluster_id, votes))
 
 
-@routes.api("/v1/portfolio/{address}/votes", DueVotesAnswer, "Votes that wait for a holder", 400)
+@routes.api("/v1/portfolio/{address}/votes", DueVotesAnswer, "List a holder's open votes", 400)
 async def get_due_votes(request: Request, address: AddressPath) -> Response:
     """The proposals of its clusters for which an address has yet to delegate or to vote."""
     site, owner = site_of(request), parse_address(address, "address")

@@ -22,8 +22,8 @@ class ProposedCall(Model):
     call_id: Hash | None = Field(description="The Vehicle's call that it answers.")
     title: str
     details: dict[str, str]
-    effect: str = Field(description="What it changes in dollars. Empty once the proposal is over.")
-    rule: str = Field(description="Who else has a say. Empty once the proposal is over.")
+    effect: str = Field(description="Its effect in dollars. Empty once the proposal is over.")
+    rule: str = Field(description="Who else must agree. Empty once the proposal is over.")
 
 
 class ConflictedDelegation(Model):
@@ -32,13 +32,13 @@ class ConflictedDelegation(Model):
     delegator: Account
     reason: Literal["sponsor", "operator", "related"]
     delegate: Account
-    delegate_votes_units: BigInteger = Field(description="From all its delegators.")
+    delegate_votes_units: BigInteger = Field(description="Total from all delegators.")
 
 
 class HolderProposal(Model):
     id: Hash = Field(description="The governor's `proposalId`, in hexadecimal.")
     proposer: Account
-    text: str = Field(description="The proposer's, on one line. It can be false.")
+    text: str = Field(description="The proposer's text, on one line. It can be false.")
     calls: list[ProposedCall]
     state: Literal["pending", "active", "canceled", "defeated", "succeeded", "expired", "executed"]
     snapshot_at: int = Field(description="Only shares delegated by then vote.")
@@ -46,7 +46,7 @@ class HolderProposal(Model):
     for_units: BigInteger
     against_units: BigInteger
     abstain_units: BigInteger
-    quorum_units: BigInteger = Field(description="Votes for and abstentions count.")
+    quorum_units: BigInteger = Field(description="The votes for and abstentions needed.")
     related_delegations: list[ConflictedDelegation]
 
 
@@ -76,7 +76,7 @@ class NeededObjection(Model):
 class DueVotesAnswer(Model):
     block: AnswerBlock
     votes: list[DueVote] = Field(description="The most urgent first.")
-    objections: list[NeededObjection] = Field(description="To make, or to renew within 30 days.")
+    objections: list[NeededObjection] = Field(description="Needed now, or expiring within 30 days.")
 
 
 def votes_answer(block: Block, cluster_id: int, votes: Votes | None) -> VotesAnswer:

@@ -219,7 +219,7 @@ async def wind_up(
 @consent.sends("draw-reserve", signer=OFFICE)
 @cluster_argument
 @click.option("--dollars", "amount", type=SixDecimals(), required=True, help="The amount.")
-@click.option("--payee", type=Wallet(), required=True, help="Such as the seller of a GPU.")
+@click.option("--payee", type=Wallet(), required=True, help="The payee, such as a GPU's seller.")
 @click.option("--document", type=Reference(), required=True, help=DOCUMENT_HELP)
 async def draw_reserve(
     run: Run, cluster_id: int, amount: int, payee: Address, document: bytes

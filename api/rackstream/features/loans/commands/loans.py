@@ -188,7 +188,7 @@ def _term_options(function: Function) -> Function:
 @loan.sends("propose", signer="the sponsor or the trustee")
 @cluster_argument
 @loan_option
-@click.option("--principal", type=SixDecimals(), required=True, help="The most that is borrowed.")
+@click.option("--principal", type=SixDecimals(), required=True, help="The maximum to borrow.")
 @_term_options
 @click.option("--payee", type=Wallet(), required=True, help="The supplier, who gets the money.")
 @click.option(
@@ -220,7 +220,7 @@ async def propose(
     "--principal",
     "principal_usd6",
     type=SixDecimals(),
-    help="The most that is borrowed. Default: enough for the whole debt.",
+    help="The maximum to borrow. Default: enough for the whole debt.",
 )
 @_term_options
 async def refinance(run: Run, cluster_id: int, rank: int | None, **terms: Any) -> None:

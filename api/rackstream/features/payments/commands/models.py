@@ -36,7 +36,7 @@ royalty_option = click.option(
     help="In 1/10,000 of customers' payments: 300 is 3 %.",
 )
 pay_to_option = click.option(
-    "--pay-to", type=Wallet(), help="The account that receives royalties. At first: the owner."
+    "--pay-to", type=Wallet(), help="The account that receives royalties. Initially the owner."
 )
 weights_option = click.option(
     "--weights", type=Reference(), default=bytes(32), help="Hash of the model's weights."
@@ -150,10 +150,10 @@ async def payout(run: Run, name: str, owner: Address | None) -> None:
     "--output", type=SixDecimals(), required=True, help="Dollars per million output tokens."
 )
 @click.option(
-    "--input-ceiling", type=SixDecimals(), help="The same at full load. Default: --input."
+    "--input-ceiling", type=SixDecimals(), help="Input price at full load. Default: --input."
 )
 @click.option(
-    "--output-ceiling", type=SixDecimals(), help="The same at full load. Default: --output."
+    "--output-ceiling", type=SixDecimals(), help="Output price at full load. Default: --output."
 )
 @click.option(
     "--cached-input",

@@ -37,7 +37,7 @@ def _service_options(function: Function) -> Function:
 
 
 @application.command("list")
-@click.option("--all", "is_all", is_flag=True, help="Also those that are decided.")
+@click.option("--all", "is_all", is_flag=True, help="Also list decided applications.")
 @_service_options
 def list_applications(is_all: bool, **options: Any) -> None:
     """List the pending applications, oldest first. One that has an investor is a renewal."""

@@ -114,8 +114,8 @@ async def view_limits(run: Run, cluster_id: int, how_to_apply: str | None = None
 @click.option(
     "--lock-retail", type=UtcTime(), help="Retail investors cannot send before this date."
 )
-@click.option("--lock-professional", type=UtcTime(), help="The same for professional investors.")
-@click.option("--lock-institution", type=UtcTime(), help="The same for institutions.")
+@click.option("--lock-professional", type=UtcTime(), help="Lock-up of professional investors.")
+@click.option("--lock-institution", type=UtcTime(), help="Lock-up of institutions.")
 @click.option(
     "--exclude",
     multiple=True,
