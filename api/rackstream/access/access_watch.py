@@ -64,7 +64,7 @@ class AccessWatch:
         if block < self._block:
             # To such a node, a lease may have its previous holder, or not exist.
             raise ChainBehind(self._client.node.host, self._block - block, 0)
-        leases = (await self._reader.book(block)).of_cluster(self._cluster_id)
+        leases = (await self._reader.book(block)).leases_in(self._cluster_id)
         _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=block)
         if last_epoch:
             end = Epoch(last_epoch + 1)

@@ -46,7 +46,7 @@ async def list_clusters(run: Run) -> None:
         prospects = await outlooks.find(at, priced.cluster.reading.id)
         returns = prospects.outlook.return_range if prospects else "–"
         listed |= _fields(priced, notices, protections) | {"returnRange": returns}
-        grave = [one.title for one in protections if one.standing == "warning"]
+        grave = [check.title for check in protections if check.standing == "warning"]
         ask = price(priced.price_usd6) if priced.price_usd6 else "–"
         rows.append((priced.cluster, [*marks(notices), *grave], (ask, returns)))
     run.show(
@@ -98,7 +98,7 @@ async def _for_investors(
 
     clusters = list((await at.by_id(cluster_ids)).values())
     prices = await read_prices(trades, reader.payers, None, at, clusters)
-    notices = await reader.of_clusters(at, cluster_ids)
+    notices = await reader.read_many(at, cluster_ids)
     return [
         (priced, notices[cluster.id], await reader.protections(at, cluster.id))
         for cluster, priced in zip(clusters, prices, strict=True)

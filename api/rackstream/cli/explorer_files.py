@@ -67,7 +67,7 @@ async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Cr
         name = contract.abi.name
         released = contract_releases.load(creation.release).contracts[name]
         # Each constructor argument is also a view of the Vehicle, with the same name.
-        views = (one if one == "authority" else one.upper() for one in released.constructor)
+        views = (arg if arg == "authority" else arg.upper() for arg in released.constructor)
         arguments = encode_arguments(released.inputs, [await vehicle.read(view) for view in views])
         found.append(
             replace(creation, name=name, address=contract.address, arguments=arguments.hex())

@@ -109,21 +109,21 @@ async def build_batch(
             fields = event.decode(log.topics, log.data)
             replayed.append(_Replayed(DecodedEvent(event.name, fields, log), cluster_id))
     states = await _load(store, replayed)
-    for block, events in groupby(replayed, lambda one: one.event.log.block_number):
+    for block, events in groupby(replayed, lambda item: item.event.log.block_number):
         _replay_block(batch, states, block, times[block], events)
     return batch
 
 
 async def _load(store: ChainIndexStore, replayed: Iterable[_Replayed]) -> _States:
     states, owners, split = _States(), set[tuple[ClusterId, Address]](), set[ClusterId]()
-    for one in replayed:
-        name = one.event.name
+    for item in replayed:
+        name = item.event.name
         if name == "IncomeDistributed":
-            split.add(one.cluster_id)
+            split.add(item.cluster_id)
         elif name in LEDGER_EVENTS:
-            if one.cluster_id not in states.ledgers:
-                states.ledgers[one.cluster_id] = ShareReplay()
-            owners |= {(one.cluster_id, one.event.fields[key]) for key in _OWNERS.get(name, ())}
+            if item.cluster_id not in states.ledgers:
+                states.ledgers[item.cluster_id] = ShareReplay()
+            owners |= {(item.cluster_id, item.event.fields[key]) for key in _OWNERS.get(name, ())}
     if split:
         states.splits = await store.splits(split)
     if states.ledgers:
@@ -134,7 +134,7 @@ async def _load(store: ChainIndexStore, replayed: Iterable[_Replayed]) -> _State
         loaded |= wanted
         for cluster_id, accounts in (await store.accounts(wanted)).items():
             states.ledgers[cluster_id].accounts |= accounts
-            owners |= {(cluster_id, one.successor) for one in accounts.values() if one.successor}
+            owners |= {(cluster_id, acc.successor) for acc in accounts.values() if acc.successor}
     return states
 
 
@@ -142,17 +142,17 @@ def _replay_block(
     batch: IndexBatch, states: _States, block: int, time: int, events: Iterable[_Replayed]
 ) -> None:
     ledgers, split = dict[ClusterId, ShareReplay](), set[ClusterId]()
-    for one in events:
-        cluster_id, event = one.cluster_id, one.event
+    for item in events:
+        cluster_id, event = item.cluster_id, item.event
         fields = event.fields
         if event.name in LEDGER_EVENTS:
             ledger = ledgers.setdefault(cluster_id, states.ledgers[cluster_id])
             ledger.apply(event.name, fields, time)
             if event.name == "IncomeClaimed":
-                _pay(batch, one, "income", fields["owner"], fields["payee"])
+                _pay(batch, item, "income", fields["owner"], fields["payee"])
             elif event.name == "AssignedIncomeClaimed":
                 payee = fields["payee"]
-                _pay(batch, one, "assigned", payee, _last_successor(ledger, payee))
+                _pay(batch, item, "assigned", payee, _last_successor(ledger, payee))
         elif event.name == "IncomeDistributed":
             before = states.splits.get(cluster_id, SplitTotals())
             states.splits[cluster_id] = SplitTotals(
@@ -163,9 +163,9 @@ def _replay_block(
             )
             split.add(cluster_id)
         elif event.name == "CapitalClaimed":
-            _pay(batch, one, "capital", fields["owner"], fields["payee"])
+            _pay(batch, item, "capital", fields["owner"], fields["payee"])
         elif event.name == "Traded":
-            _pay(batch, one, "sale", fields["seller"], fields["seller"])
+            _pay(batch, item, "sale", fields["seller"], fields["seller"])
         else:
             batch.shares.append((cluster_id, block, fields["share"]))
     for cluster_id, ledger in ledgers.items():
@@ -178,12 +178,12 @@ def _replay_block(
     batch.splits += ((cluster_id, block, states.splits[cluster_id]) for cluster_id in split)
 
 
-def _pay(batch: IndexBatch, one: _Replayed, kind: str, account: Address, paid_to: Address) -> None:
-    log = one.event.log
+def _pay(batch: IndexBatch, item: _Replayed, kind: str, account: Address, paid_to: Address) -> None:
+    log = item.event.log
     batch.payments.append(
         StoredPayment(
-            log.block_number, log.index, one.cluster_id, kind, account, paid_to,
-            one.event.fields["amountUsd6"],
+            log.block_number, log.index, item.cluster_id, kind, account, paid_to,
+            item.event.fields["amountUsd6"],
         )
     )  # fmt: skip
 

@@ -69,9 +69,9 @@ class IndexComparison:
     def note(self, batch: IndexBatch) -> None:
         """Compare the accounts that changed in this batch soon."""
         for cluster_id, key in list(batch.accounts)[-_RECENT:]:
-            one = ComparedAccount(cluster_id, key)
-            if one not in self._recent:
-                self._recent.append(one)
+            account = ComparedAccount(cluster_id, key)
+            if account not in self._recent:
+                self._recent.append(account)
 
     async def compare_next(self) -> None:
         """Compare one account. Does nothing while the index is empty."""
@@ -83,16 +83,16 @@ class IndexComparison:
         """Whether an account agrees with its contract. Logs and counts a difference."""
         position = await self._store.position()
         contracts = [
-            one
-            for one in await self._store.contracts()
-            if one.cluster_id in (None, account.cluster_id)
+            contract
+            for contract in await self._store.contracts()
+            if contract.cluster_id in (None, account.cluster_id)
         ]
-        addresses = {one.name: one.address for one in contracts}
+        addresses = {contract.name: contract.address for contract in contracts}
         if position is None or SHARE not in addresses:
             # A reorganisation has removed the share.
             self._agrees(account)
             return True
-        if any(one.next_block is not None for one in contracts):
+        if any(contract.next_block is not None for contract in contracts):
             return True
         indexed = await self._indexed(account, position)
         reported = await self._reported(account, addresses, position.number)

@@ -100,8 +100,8 @@ class ChainIndexer:
         self.position = await self._still_valid(newest)
         await self._add_contracts()
         while True:
-            contracts = {one.address: one for one in await self._store.contracts()}
-            behind = [one for one in contracts.values() if one.next_block is not None]
+            contracts = {contract.address: contract for contract in await self._store.contracts()}
+            behind = [row for row in contracts.values() if row.next_block is not None]
             if behind and self.position is not None:
                 await self._catch_up(behind, self.position)
             elif contracts and self._next_block(contracts.values()) <= self._target:
@@ -121,13 +121,13 @@ class ChainIndexer:
         low, high, kept = -1, known.number, -1
         while low + 1 < high:
             middle = (low + high) // 2
-            one = await self._store.block_until(middle)
-            if one is None:
+            stored = await self._store.block_until(middle)
+            if stored is None:
                 low = middle
-            elif await self._has(one):
-                low, kept = middle, one.number
+            elif await self._has(stored):
+                low, kept = middle, stored.number
             else:
-                high = one.number
+                high = stored.number
         _log.warning("chain reorganised", from_block=known.number, to_block=kept)
         await self._store.roll_back(kept)
         return await self._store.position()
@@ -144,7 +144,7 @@ class ChainIndexer:
         except RackstreamError as error:
             _log.warning("deployment record not read", reason=error.message)
             return
-        known = {one.address for one in await self._store.contracts()}
+        known = {contract.address for contract in await self._store.contracts()}
         await self._store.add_contracts(
             IndexedContract(
                 record.address, name, None, record.block,
@@ -156,16 +156,16 @@ class ChainIndexer:
 
     def _next_block(self, contracts: Collection[IndexedContract]) -> int:
         if self.position is None:
-            return min(one.known_since for one in contracts)
+            return min(contract.known_since for contract in contracts)
         return self.position.number + 1
 
     # -- events -----------------------------------------------------------------------------------
 
     async def _catch_up(self, behind: Sequence[IndexedContract], position: IndexedBlock) -> None:
         """Read the next range of the contracts that are furthest behind."""
-        starts = sorted({one.next_block for one in behind if one.next_block is not None})
+        starts = sorted({row.next_block for row in behind if row.next_block is not None})
         first = starts[0]
-        chosen = {one.address: one for one in behind if one.next_block == first}
+        chosen = {contract.address: contract for contract in behind if contract.next_block == first}
         last = min(position.number, first + self._range_blocks - 1, *(at - 1 for at in starts[1:]))
         batch, following = IndexBatch(), None
         if first <= position.number:
@@ -202,11 +202,11 @@ class ChainIndexer:
         reached = min(until for _, until in groups)
         end = planned if reached == last else await self._client.block(reached)
         logs = [log for found, _ in groups for log in found if log.block_number <= reached]
-        logs.sort(key=lambda one: (one.block_number, one.index))
+        logs.sort(key=lambda log: (log.block_number, log.index))
         self._adapt_range(reached - first + 1, len(logs))
         blocks = await self._blocks_of(logs)
         await self._check_unchanged(planned, blocks)
-        times = {one.number: one.time for one in blocks}
+        times = {block.number: block.time for block in blocks}
         batch = await build_batch(self._store, contracts, logs, times)
         batch.blocks = blocks
         return batch, end

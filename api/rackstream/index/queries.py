@@ -213,7 +213,7 @@ class IndexQueries:
             found = await index.holders(cluster_id, block, behind, limit + 1)
             supply = await index.supply_at(cluster_id, block)
             count = await index.holder_count(cluster_id)
-        holders = [ShareHolder(*one) for one in found[:limit]]
+        holders = [ShareHolder(*row) for row in found[:limit]]
         following = None
         if len(found) > limit:
             following = HolderPlace(block, holders[-1].balance, holders[-1].account)
@@ -229,7 +229,7 @@ class IndexQueries:
             calendar = _days(position, days, None)
             blocks = await index.blocks_before([_begin(day) for day in calendar])
             totals = await index.splits_at(
-                cluster_id, [min(one, position.number) for one in blocks]
+                cluster_id, [min(number, position.number) for number in blocks]
             )
         return [
             ClusterDay(
@@ -287,7 +287,7 @@ class IndexQueries:
         _check("hours", hours, MAX_PAGE)
         async with self._snapshot() as index:
             found = await index.final_hours(cluster_id, until.number, hours)
-        events = (_decoded("MetricsOracle", *one) for one in reversed(found))
+        events = (_decoded("MetricsOracle", *row) for row in reversed(found))
         return {fields["epoch"]: ClusterFigures.unpack(fields["figures"]) for _, fields in events}
 
     async def account_days(
@@ -306,23 +306,23 @@ class IndexQueries:
             seconds = [min(_begin(day), position.time) for day in calendar]
             states = await index.accounts_at(account, seconds)
         totals: dict[tuple[ClusterId, bool], list[int]] = {}
-        for one in states:
-            key = one.cluster_id, one.is_own
-            income = one.account.income.until(one.stream.at(seconds[one.place]))
+        for row in states:
+            key = row.cluster_id, row.is_own
+            income = row.account.income.until(row.stream.at(seconds[row.place]))
             # Income that came from another wallet was not earned on the day of its arrival.
-            totals.setdefault(key, [0] * len(calendar))[one.place] += income - one.account.inherited
+            totals.setdefault(key, [0] * len(calendar))[row.place] += income - row.account.inherited
         found = []
         for cluster_id in sorted({cluster_id for cluster_id, _ in totals}):
             nothing = [0] * len(calendar)
             own = _differences(totals.get((cluster_id, True), nothing))
             assigned = _differences(totals.get((cluster_id, False), nothing))
             found += [
-                AccountDay(*one)
-                for one in zip(calendar, [cluster_id] * days, own, assigned, strict=False)
+                AccountDay(*fields)
+                for fields in zip(calendar, [cluster_id] * days, own, assigned, strict=False)
             ]
         return sorted(
-            (one for one in found if one.shares_usd6 or one.assigned_usd6),
-            key=lambda one: (one.day, one.cluster_id),
+            (entry for entry in found if entry.shares_usd6 or entry.assigned_usd6),
+            key=lambda entry: (entry.day, entry.cluster_id),
         )
 
     async def payments(

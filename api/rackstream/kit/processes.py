@@ -284,7 +284,7 @@ class Supervisor:
     def release(self, programs: Sequence[Program]) -> None:
         """Stop watching programs, and stop them all at once."""
         with self._lock:
-            self._services = [one for one in self._services if one not in programs]
+            self._services = [service for service in self._services if service not in programs]
         for program in programs:
             program.ask_to_stop()
         for program in programs:
@@ -298,12 +298,12 @@ class Supervisor:
     def pids(self) -> dict[str, int]:
         """The process ids of running services by name."""
         with self._lock:
-            return {one.name: one.pid for one in self._services if one.pid is not None}
+            return {child.name: child.pid for child in self._services if child.pid is not None}
 
     def _watch(self) -> None:
         while not self._closing.wait(WATCH_SECONDS):
             with self._lock:
-                dead = [one for one in self._services if not one.is_alive()]
+                dead = [service for service in self._services if not service.is_alive()]
                 for service in dead:
                     if not self._closing.is_set() and self.failure is None:
                         self._revive(service)
@@ -339,7 +339,7 @@ class Supervisor:
         self._closing.set()
         if self._watcher.is_alive():
             self._watcher.join()
-        self.release([one for one in self._services if isinstance(one, Program)])
+        self.release([service for service in self._services if isinstance(service, Program)])
         with self._lock:
             services, self._services = list(reversed(self._services)), []
         for service in services:

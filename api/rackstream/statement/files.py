@@ -78,13 +78,13 @@ def earned_rows(statement: IncomeStatement) -> list[_Row]:
     """The rows under EARNED."""
     return [
         (
-            one.day,
-            one.share.cluster_id,
-            one.share.symbol,
-            one.source.value,
-            *_money(one.amount_usd6),
+            day.day,
+            day.share.cluster_id,
+            day.share.symbol,
+            day.source.value,
+            *_money(day.amount_usd6),
         )
-        for one in statement.earned
+        for day in statement.earned
     ]
 
 
@@ -92,15 +92,15 @@ def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
     """The rows under PAID."""
     return [
         (
-            one.at,
-            one.share.cluster_id,
-            one.share.symbol,
-            one.kind.value,
-            *_money(one.amount_usd6),
-            one.paid_to,
-            to_hex(one.tx_hash),
+            payout.at,
+            payout.share.cluster_id,
+            payout.share.symbol,
+            payout.kind.value,
+            *_money(payout.amount_usd6),
+            payout.paid_to,
+            to_hex(payout.tx_hash),
         )
-        for one in payments
+        for payout in payments
     ]
 
 
@@ -108,14 +108,14 @@ def trade_rows(trades: Iterable[Trade]) -> list[_Row]:
     """The rows under TRADES."""
     return [
         (
-            one.at,
-            one.entry.cluster_id,
-            one.entry.kind.value,
-            _money(0 if one.entry.kind is EntryKind.LOAN else one.entry.units)[0],
-            *_money(one.entry.usd6),
-            to_hex(one.entry.tx_hash),
+            trade.at,
+            trade.entry.cluster_id,
+            trade.entry.kind.value,
+            _money(0 if trade.entry.kind is EntryKind.LOAN else trade.entry.units)[0],
+            *_money(trade.entry.usd6),
+            to_hex(trade.entry.tx_hash),
         )
-        for one in trades
+        for trade in trades
     ]
 
 
@@ -303,7 +303,7 @@ def _summary(statement: IncomeStatement) -> Iterable[_Row]:
     yield ("Do not add the two: what was earned is paid out when it is claimed.",)
     yield ()
     for kind in PaymentKind:
-        if paid := sum(one.amount_usd6 for one in statement.paid if one.kind is kind):
+        if paid := sum(row.amount_usd6 for row in statement.paid if row.kind is kind):
             yield f"Paid out as {kind}", _money(paid)[0]
     if statement.interest_paid:
         yield ()

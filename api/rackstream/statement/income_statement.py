@@ -158,15 +158,15 @@ class IncomeStatement:
 
     @property
     def earned_usd6(self) -> int:
-        return sum(one.amount_usd6 for one in self.earned)
+        return sum(day.amount_usd6 for day in self.earned)
 
     @property
     def paid_usd6(self) -> int:
-        return sum(one.amount_usd6 for one in self.paid)
+        return sum(payout.amount_usd6 for payout in self.paid)
 
     @property
     def interest_paid_usd6(self) -> int:
-        return sum(one.amount_usd6 for one in self.interest_paid)
+        return sum(payout.amount_usd6 for payout in self.interest_paid)
 
 
 @dataclass(frozen=True, slots=True)

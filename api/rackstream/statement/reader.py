@@ -116,7 +116,7 @@ class StatementReader(EventReader):
             paid += await self._payments(share, family, events, year, to)
             for loan in borrowed.values():
                 assert pledged is not None, "it has found the loan"
-                sales, charged = await pledged.of_borrower(loan)
+                sales, charged = await pledged.read_borrower(loan)
                 paid += sales
                 interest += charged
         loans = list[list[Payout]]()
@@ -124,25 +124,25 @@ class StatementReader(EventReader):
             lent = LoanPayouts(self._platform, to.number)
             loans = [payouts async for payouts in lent.of(wallets, year)]
         if pledged is not None:
-            received = [await pledged.of_lender(wallet) for wallet in sorted(wallets)]
+            received = [await pledged.read_lender(wallet) for wallet in sorted(wallets)]
             loans += (payouts for payouts in received if payouts is not None)
         accounts = AccountReader(self._platform)
-        entries = [one for wallet in sorted(wallets) for one in await accounts.entries(to, wallet)]
+        entries = [row for wallet in sorted(wallets) for row in await accounts.entries(to, wallet)]
         if not shares and not loans and not entries:
             raise NotFound(f"{holder} never had shares or income here", value=holder)
-        paid += (one for payouts in loans for one in payouts)
+        paid += (payout for payouts in loans for payout in payouts)
         return IncomeStatement(
             holder=holder,
-            wallets=sorted(wallets, key=lambda one: (one != holder, one)),
+            wallets=sorted(wallets, key=lambda wallet: (wallet != holder, wallet)),
             year=year.number,
             zone=year.zone.key,
             chain_id=self._platform.chain_id,
             block=to.number,
             block_at=year.time(to.time),
-            earned=sorted(earned, key=lambda one: (one.day, one.share.cluster_id)),
-            paid=sorted(paid, key=lambda one: one.at),
+            earned=sorted(earned, key=lambda day: (day.day, day.share.cluster_id)),
+            paid=sorted(paid, key=lambda payout: payout.at),
             loan_wallets=loan_wallets,
-            interest_paid=sorted(interest, key=lambda one: one.at),
+            interest_paid=sorted(interest, key=lambda payout: payout.at),
             trades=[
                 Trade(year.time(entry.time), entry)
                 for entry in sorted(entries, key=lambda entry: entry.time)
@@ -154,7 +154,7 @@ class StatementReader(EventReader):
         """The shares that the holder ever had, or whose income was assigned to it."""
         count = await self._registry.cluster_count(block=to.number)
         clusters = await map_concurrently(
-            lambda one: self._registry.cluster(one, block=to.number),
+            lambda cluster_id: self._registry.cluster(cluster_id, block=to.number),
             range(1, count + 1),
             _PARALLEL,
         )
@@ -180,17 +180,17 @@ class StatementReader(EventReader):
             found |= {log.address async for log in logs}
         # A node that has deleted old events still knows the balances.
         accounts = await map_concurrently(
-            lambda one: ClusterShare(self._client, one).account_state(holder, block=to.number),
+            lambda share: ClusterShare(self._client, share).account_state(holder, block=to.number),
             by_address,
             _PARALLEL,
         )
         for share, account in zip(by_address, accounts, strict=True):
             if account.balance or account.earned or account.claimed_usd6:
                 found.add(share)
-        chosen = sorted(found, key=lambda one: by_address[one])
+        chosen = sorted(found, key=lambda address: by_address[address])
         return [
-            Share(by_address[one], await ClusterShare(self._client, one).symbol(), one)
-            for one in chosen
+            Share(by_address[address], await ClusterShare(self._client, address).symbol(), address)
+            for address in chosen
         ]
 
     async def _replay(
@@ -257,7 +257,7 @@ class StatementReader(EventReader):
                 self._capital, ("CapitalClaimed",), self._start, to.number,
                 word(share.cluster_id), address_word(wallet),
             )  # fmt: skip
-            claims += [(one, PaymentKind.CAPITAL, one.fields["payee"]) for one in capital]
+            claims += [(event, PaymentKind.CAPITAL, event.fields["payee"]) for event in capital]
         if self._market is not None:
             async for trade in self._events_oldest_first(
                 self._market, ("Traded",), self._start, to.number, None, word(share.cluster_id)
@@ -265,7 +265,7 @@ class StatementReader(EventReader):
                 if trade.fields["seller"] in family:
                     claims.append((trade, PaymentKind.SALE, trade.fields["seller"]))
         times = await map_concurrently(
-            lambda one: self._block_time(one[0].log.block_number), claims, _PARALLEL
+            lambda claim: self._block_time(claim[0].log.block_number), claims, _PARALLEL
         )
         return [
             Payout(
@@ -406,7 +406,7 @@ def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEven
     """
     lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
     kept = [wallet for wallet in loan_wallets if wallet not in lost]
-    return {one for wallet in kept for one in _wallets_of(wallet, events)}
+    return {address for wallet in kept for address in _wallets_of(wallet, events)}
 
 
 def _changes_income(event: DecodedEvent, family: set[Address]) -> bool:

@@ -44,7 +44,7 @@ class ShareLoanPayments(EventReader):
     async def wallet_of(self, loan: ShareLoanId) -> Address:
         return await self._loans.wallet_of(loan, block=self._to)
 
-    async def of_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
+    async def read_borrower(self, loan: ShareLoanId) -> tuple[list[Payout], list[Payout]]:
         """The sales of a borrower's collateral, and the interest that the borrower paid."""
         sales, interest = list[Payout](), list[Payout]()
         share, wallet = await self._share(loan.cluster_id), await self.wallet_of(loan)
@@ -59,16 +59,16 @@ class ShareLoanPayments(EventReader):
                 interest += await self._row(event, share, kind, fields[_INTEREST], fields["lender"])
         return sales, interest
 
-    async def of_lender(self, lender: Address) -> list[Payout] | None:
+    async def read_lender(self, lender: Address) -> list[Payout] | None:
         """The interest and principal that a lender received; None if it never had a loan."""
         me, span = address_word(lender), (self._start, self._to)
         own = await self._events(
             self._loans, ("Borrowed", "Assigned", "Repaid"), *span, None, None, me
         )
-        for loan in {ShareLoanId(one.fields["clusterId"], one.fields["borrower"]) for one in own}:
+        for loan in {ShareLoanId(log.fields["clusterId"], log.fields["borrower"]) for log in own}:
             await self._events_of(loan)
         late = await self._events(self._loans, ("PaymentDeferred", "OwedPaid"), *span, me)
-        deferrals = {one.position for one in late if one.name == "PaymentDeferred"}
+        deferrals = {event.position for event in late if event.name == "PaymentDeferred"}
         payouts, waiting = list[Payout](), list[DecodedEvent]()
         for event in sorted(own + late, key=lambda event: event.position):
             block, index = event.position
@@ -80,7 +80,7 @@ class ShareLoanPayments(EventReader):
                 waiting.append(event)
             elif event.name == "Repaid" and not _is_forgiven(event):
                 payouts += await self._received(event, event)
-        computed = sum(one.fields[part] for one in waiting for part in _PARTS.values())
+        computed = sum(event.fields[part] for event in waiting for part in _PARTS.values())
         reported = await self._loans.read("owedUsd6", lender, block=self._to)
         if computed != reported:
             raise MissingEvents(f"lender {lender}", "deferred payments", computed, reported)
@@ -92,8 +92,8 @@ class ShareLoanPayments(EventReader):
             self._loans, ("Borrowed", "Repaid", "Sold"), self._start, self._to,
             word(loan.cluster_id), address_word(loan.borrower),
         )  # fmt: skip
-        computed = sum(one.fields["amountUsd6"] for one in events if one.name == "Borrowed")
-        computed -= sum(one.fields[_PRINCIPAL] for one in events if one.name == "Repaid")
+        computed = sum(event.fields["amountUsd6"] for event in events if event.name == "Borrowed")
+        computed -= sum(event.fields[_PRINCIPAL] for event in events if event.name == "Repaid")
         reported = (await self._loans.loan_of(loan, block=self._to)).principal_usd6
         if computed != reported:
             subject = f"the loan of {loan.borrower} in cluster {loan.cluster_id}"

@@ -42,7 +42,7 @@ async def read_cards(
         offering, found, notices, protections, loans = await asyncio.gather(
             reader.offerings.offering(reading, cluster_id),
             site.get(OutlookReader).find(reading, cluster_id),
-            reader.of_cluster(reading, cluster_id),
+            reader.read(reading, cluster_id),
             reader.protections(reading, cluster_id),
             reader.loans.loans(reading, cluster_id),
         )

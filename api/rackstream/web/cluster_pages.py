@@ -34,14 +34,14 @@ routes: Final = Routes(Path(__file__).parent)
 async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Response:
     """Show a cluster, with charts of the last `hours`. After a transaction, the page requests the
     figures `since` its block."""
-    zoom = next((one for one in ZOOMS if str(one) == hours), HOURS)
+    zoom = next((span for span in ZOOMS if str(span) == hours), HOURS)
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, queries = reading.known(parse_id(cluster_id)), site.find(IndexQueries)
     priced, offering, notices, protections, section, history = await asyncio.gather(
         priced_cluster(site, reading, number),
         site.get(OfferingCache).offering(reading, number),
-        site.get(NoticeReader).of_cluster(reading, number),
+        site.get(NoticeReader).read(reading, number),
         site.get(NoticeReader).protections(reading, number),
         outlook_section(request, reading, number),
         cluster_history(queries, number, zoom),
@@ -89,7 +89,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=cluster,
         offering=offering,
-        notices=await site.notices.of_clusters(reading, [number]),
+        notices=await site.notices.read_many(reading, [number]),
         protections=await site.get(NoticeReader).protections(reading, number),
         sheet=await site.get(OfferingCache).term_sheet(reading.block, found),
         section=await outlook_section(request, reading, number),
@@ -106,7 +106,7 @@ async def get_document(request: Request, cluster_id: str, digest: str) -> Respon
     prospectus, documents = await _documents(site, await reading.cluster(number), offering)
     found = await site.get(OutlookReader).find(reading, reading.known(number))
     files = (prospectus, found.forecast if found else None, *documents)
-    file = next((one for one in files if one and one.sha256.hex() == digest), None)
+    file = next((doc for doc in files if doc and doc.sha256.hex() == digest), None)
     content = None if file is None else await asyncio.to_thread(file.read)
     if file is None or content is None:
         raise HTTPException(HTTPStatus.NOT_FOUND)

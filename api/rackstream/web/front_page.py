@@ -54,4 +54,4 @@ async def _open_offerings(
     offered = await cache.reader.offered(reading.block.number, reading.block.time)
     newest = [cluster_id for cluster_id in offered[::-1] if cluster_id > after][:CLUSTERS_A_PAGE]
     clusters = (await reading.by_id(newest)).values()
-    return [one for one in clusters if one.registered.status is ClusterStatus.FUNDING][-_OFFERINGS:]
+    return [row for row in clusters if row.registered.status is ClusterStatus.FUNDING][-_OFFERINGS:]

@@ -97,8 +97,8 @@ async def account_history(queries: IndexQueries | None, account: Address) -> Acc
         return None
     last = day_of(position)
     totals = {last - timedelta(days=back): 0 for back in range(DAYS - 1, -1, -1)}
-    for one in found:
-        totals[one.day] += one.shares_usd6
+    for row in found:
+        totals[row.day] += row.shares_usd6
     days = [(day, amount) for day, amount in totals.items() if amount][::-1]
     if not days and not payments:
         return None

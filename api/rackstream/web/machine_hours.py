@@ -33,14 +33,14 @@ class MachineHours:
         return epoch_end(max(self.figures))
 
     def availability(self) -> str:
-        values = self._percentages(lambda one: one.available_gpu_seconds)
-        lowest = min((one for one in values if one is not None), default=100)
+        values = self._percentages(lambda hour: hour.available_gpu_seconds)
+        lowest = min((value for value in values if value is not None), default=100)
         # On an axis that starts at zero, the loss of one GPU in a hundred would be invisible.
-        floor = next((one for one in (99, 95, 90, 50) if one < lowest), 0)
+        floor = next((level for level in (99, 95, 90, 50) if level < lowest), 0)
         return _percent_chart("Availability", values, (floor, 100))
 
     def paid_time(self) -> str:
-        values = self._percentages(lambda one: one.billable_gpu_seconds)
+        values = self._percentages(lambda hour: hour.billable_gpu_seconds)
         return _percent_chart("Paid time", values, (0, 50, 100))
 
     def energy(self) -> str:
@@ -52,7 +52,7 @@ class MachineHours:
             first_midnight = -(start // EPOCH_SECONDS) % 24
             slots, words = range(first_midnight, hours + 1, 24), _weekday
         return charts.steps(
-            [one.energy_wh for one in self.figures.values()],
+            [hour.energy_wh for hour in self.figures.values()],
             [(slot, words(start + slot * EPOCH_SECONDS)) for slot in slots],
             "Energy by hour in kWh, as in the table.",
             words=lambda wh: charts.brief(wh, 3),
@@ -62,8 +62,8 @@ class MachineHours:
 
     def _percentages(self, part: Callable[[ClusterFigures], int]) -> list[float | None]:
         return [
-            100 * part(one) / one.contracted_gpu_seconds if one.contracted_gpu_seconds else None
-            for one in self.figures.values()
+            100 * part(hour) / hour.contracted_gpu_seconds if hour.contracted_gpu_seconds else None
+            for hour in self.figures.values()
         ]
 
 

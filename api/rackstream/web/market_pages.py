@@ -43,7 +43,7 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
     book = await site.get(TradeCache).book(block)
     offered = [cluster_id for cluster_id in book.offered_clusters(block.time) if cluster_id > after]
     lending = await loans.lending(block, after, CLUSTERS_A_PAGE + 1)
-    listed = sorted({*offered, *(one.cluster_id for one in lending)})
+    listed = sorted({*offered, *(row.cluster_id for row in lending)})
     shown = listed[:CLUSTERS_A_PAGE]
     clusters = await reading.by_id(shown)
     rentals = (await leases.leases(block)).open_offers(block.time)[:ROWS]
@@ -56,11 +56,11 @@ async def _read_market(site: Site, reading: BlockReader, after: int) -> dict[str
     return {
         "cards": cards,
         "borrowers": [card for card in borrowers if card.loans],
-        "notices": await site.get(NoticeReader).of_clusters(reading, [*clusters, *renting]),
+        "notices": await site.get(NoticeReader).read_many(reading, [*clusters, *renting]),
         "lending": [
-            (ClusterPage(clusters[one.cluster_id], block.time), one)
-            for one in lending
-            if one.cluster_id in clusters
+            (ClusterPage(clusters[row.cluster_id], block.time), row)
+            for row in lending
+            if row.cluster_id in clusters
         ],
         "after": shown[-1] if len(listed) > len(shown) else None,
         "collateral": await loans.for_sale(block, ROWS),

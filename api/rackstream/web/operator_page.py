@@ -182,7 +182,7 @@ def operator_tasks(
                 f"rackstream income distribute {number} --account YOURS",
             )
         )
-    owed = sum(one.assigned_usd6 - one.paid_usd6 for one in tranches)
+    owed = sum(tranche.assigned_usd6 - tranche.paid_usd6 for tranche in tranches)
     if owed >= CENT:
         tasks.append(
             OperatorTask(

@@ -337,7 +337,7 @@ async def _describe(
             trades = ExpectedEvent(call.contract, "Traded", {side: call.account}).in_receipt(
                 receipt
             )
-            return "\n".join(trade_messages.describe_outcome([one], call.account) for one in trades)
+            return "\n".join(trade_messages.describe_outcome([log], call.account) for log in trades)
         case "ShareMarket":
             return trade_messages.describe_outcome(events, call.account)
         case "Leases":
@@ -345,12 +345,12 @@ async def _describe(
         case "InferencePayments":
             return payment_messages.describe_outcome(events[0])
         case "ShareLoans":
-            of_loan = _of_same_loan(events[0], call.contract.decode_logs(receipt.logs))
+            of_loan = _loan_events(events[0], call.contract.decode_logs(receipt.logs))
             return share_loan_messages.describe_outcome(of_loan)
     return None
 
 
-def _of_same_loan(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
+def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
     """The events of `own`'s loan, with deferred payments to its lender; only `own` for an offer."""
     if "borrower" not in own.fields:
         return [own]

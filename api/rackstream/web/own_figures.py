@@ -43,7 +43,7 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     reading = await site.get(ChainReader).since(since_block(request))
     cluster_id = reading.known(parse_clusters(clusters)[0])
     account = await reader.accounts.read(reading, owner)
-    own = [one for one in await reader.positions(reading, account) if one.cluster_id == cluster_id]
+    own = [row for row in await reader.positions(reading, account) if row.cluster_id == cluster_id]
     row = next((row for row in account.page.rows if row.cluster.reading.id == cluster_id), None)
     share = await site.platform.share(cluster_id) if row else None
     free = await share.read("availableBalanceOf", owner) if share else 0

@@ -49,7 +49,7 @@ class Lessors:
 def _free(gpus: GpuSet, lease: GpuLease, book: LeaseBook) -> list[GpuId]:
     taken = {
         gpu_id
-        for other in book.of_cluster(lease.cluster_id)
+        for other in book.leases_in(lease.cluster_id)
         if other.placements and other.until_epoch > lease.from_epoch
         for gpu_id in other.placements[-1].gpu_ids
     }

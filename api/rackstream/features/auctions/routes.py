@@ -42,7 +42,7 @@ async def auction_page(request: Request, cluster_id: str) -> Response:
         "auction.html",
         reading=reading,
         cluster=await cluster_page(reading, number),
-        notices=await site.notices.of_clusters(reading, [number]),
+        notices=await site.notices.read_many(reading, [number]),
         sale=await site.get(AuctionReader).sale(number, reading.block),
     )
 

@@ -36,7 +36,7 @@ class AuctionTasks(TaskFinder):
 
     async def search(self, block: Block) -> list[Task]:
         warnings: list[str] = []
-        tasks = await for_each_offering(self.context, partial(self._of_cluster, block, warnings))
+        tasks = await for_each_offering(self.context, partial(self._find_due, block, warnings))
         self.warn("a cluster is for sale", warnings)
         return tasks
 
@@ -47,7 +47,7 @@ class AuctionTasks(TaskFinder):
             return [task for task in tasks if not task.purpose.startswith("close")]
         return tasks
 
-    async def _of_cluster(
+    async def _find_due(
         self, block: Block, warnings: list[str], cluster_id: ClusterId, _: Vehicle
     ) -> list[Task]:
         sale = await self._reader.sale(cluster_id, block)

@@ -151,6 +151,6 @@ class _History:
                 )
                 measured, payments = {**measured, **hours}, [*payments, *paid]
             self._measured = {epoch: hour for epoch, hour in measured.items() if epoch >= oldest}
-            self._payments = [one for one in payments if one.period or one.epoch >= oldest]
+            self._payments = [paid for paid in payments if paid.period or paid.epoch >= oldest]
             self._last = block
             return self._measured, self._payments

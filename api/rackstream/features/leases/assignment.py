@@ -38,7 +38,7 @@ async def checked_gpus(
         )
     if len(uuids) > lease.gpus:
         raise Oversized(f"GPUs for lease {lease.lease_id}", len(uuids), lease.gpus)
-    taken = _taken(lease, from_epoch, book.of_cluster(lease.cluster_id))
+    taken = _taken(lease, from_epoch, book.leases_in(lease.cluster_id))
     found: set[GpuId] = set()
     # In an attested cluster, a GPU can be named without its PDI.
     by_uuid = {split_name(gpu.uuid).base: gpu for gpu in registered}

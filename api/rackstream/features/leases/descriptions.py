@@ -93,7 +93,7 @@ def _placed(book: LeaseBook, lease: GpuLease, epoch: Epoch) -> str:
     placement = lease.placement_in(epoch)
     if placement is None:
         return "no GPUs; hours without GPUs are refunded"
-    gpus = assign_gpus(book.of_cluster(lease.cluster_id), epoch)[lease.lease_id]
+    gpus = assign_gpus(book.leases_in(lease.cluster_id), epoch)[lease.lease_id]
     return f"{len(gpus):,} of {counted(lease.gpus, 'GPU')} at {placement.host}"
 
 

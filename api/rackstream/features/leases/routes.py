@@ -93,7 +93,7 @@ async def rent_page(request: Request, offer: str = "") -> Response:
         offers=shown,
         clusters=clusters,
         chosen=chosen_id,
-        notices=await site.notices.of_clusters(reading, clusters),
+        notices=await site.notices.read_many(reading, clusters),
     )
 
 

@@ -76,17 +76,17 @@ class LeaseTasks(TaskFinder):
         tasks = list(self._refunds(book, now))
         warnings: list[str] = []
         for cluster_id in sorted({lease.cluster_id for lease in book.leases.values()}):
-            leases = [lease for lease in book.of_cluster(cluster_id) if not lease.is_settled]
+            leases = [lease for lease in book.leases_in(cluster_id) if not lease.is_settled]
             oldest = min([now, *(lease.settled_until_epoch for lease in leases)])
             self._unsettled.labels(cluster_id).set(now - oldest)
-            of_leases = await self._of_leases(cluster_id, leases, now, warnings) if leases else []
+            of_leases = await self._lease_tasks(cluster_id, leases, now, warnings) if leases else []
             tasks += of_leases
             if all(task.can_wait for task in of_leases):
                 tasks += self._passing(book, cluster_id, is_last=not leases)
         self.warn("lease not settled", sorted(warnings)[:_MAX_WARNINGS])
         return tasks
 
-    async def _of_leases(
+    async def _lease_tasks(
         self, cluster_id: ClusterId, leases: Sequence[GpuLease], now: Epoch, warnings: list[str]
     ) -> list[Task]:
         _, last_epoch = await self.platform.registry.epoch_range(cluster_id)

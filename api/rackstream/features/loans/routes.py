@@ -66,7 +66,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=await cluster_page(reading, number),
         found=found,
-        notices=await site.notices.of_clusters(reading, [number]),
+        notices=await site.notices.read_many(reading, [number]),
         protections=await site.notices.protections(reading, number, "lenders"),
         loans=[LoanPage(loan, now) for loan in found.loans],
         calls=[CallPage(call, now, found.debts_usd6) for call in calls],

@@ -40,9 +40,9 @@ LATE_SECONDS: Final = PERIOD_SECONDS
 
 class LoanTasks(TaskFinder):
     async def due(self) -> list[Task]:
-        return await for_each_offering(self.context, self._of_cluster)
+        return await for_each_offering(self.context, self._find_due)
 
-    async def _of_cluster(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
+    async def _find_due(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
         tasks, now = [], (await self.platform.client.block()).time
         for address in await vehicle.facilities():
             loan = Facility(self.platform.client, address)
@@ -117,13 +117,13 @@ class LoanWatch(TaskFinder):
         self._lost_agents.clear()
         warnings = []
         for reading, calls in found:
-            warnings += self._of_loans(reading) + self._of_calls(
+            warnings += self._warn_loans(reading) + self._warn_calls(
                 reading.cluster_id, calls, block.time
             )
         self.warn("look at this", warnings)
         return []
 
-    def _of_calls(self, cluster_id: ClusterId, calls: list[PendingCall], now: int) -> list[str]:
+    def _warn_calls(self, cluster_id: ClusterId, calls: list[PendingCall], now: int) -> list[str]:
         found = []
         for call in calls:
             if call.ready_at is not None and call.ready_at > now:
@@ -138,7 +138,7 @@ class LoanWatch(TaskFinder):
             )
         return found
 
-    def _of_loans(self, reading: LoansReading) -> list[str]:
+    def _warn_loans(self, reading: LoansReading) -> list[str]:
         found, cluster_id = [], reading.cluster_id
         for loan in reading.loans:
             self._late.labels(cluster_id, loan.address).set(loan.late_seconds)

@@ -9,7 +9,7 @@ from typing import Final
 from uuid import UUID, uuid5
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from rackstream.features.notices.notice import Kind, Notice, Weight
+from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
@@ -54,7 +54,7 @@ class Feed:
             _add(entry, id=uuid5(self.id, notice.id).urn, title=notice.title)
             _add(entry, updated=_time(updated).isoformat(), content=self._content(notice))
             SubElement(entry, "link", href=self.origin + notice.action.path)
-            SubElement(entry, "category", term=notice.weight.name.lower())
+            SubElement(entry, "category", term=notice.severity.name.lower())
         return bytes(tostring(feed, encoding="utf-8", xml_declaration=True))
 
     def _first_served(self, notice: Notice) -> int:
@@ -105,7 +105,7 @@ class Feed:
 def _triggers(notice: Notice) -> Iterator[str]:
     if notice.deadline:
         yield from (f"TRIGGER:-{before}" for before in ALARMS)
-    if notice.since and notice.weight >= Weight.WARNING:
+    if notice.since and notice.severity >= WARNING:
         for seconds in NEWS_ALARMS:
             yield f"TRIGGER;VALUE=DATE-TIME:{_time(notice.since + seconds):%Y%m%dT%H%M%SZ}"
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
-from typing import Any, Final
+from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
-from rackstream.chain.views import ClusterStatus, cluster_spec
+from rackstream.chain.views import ClusterSpec, ClusterStatus
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
@@ -21,7 +21,7 @@ from rackstream.features.income.check import describe_check
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.messages.loans import describe_lateness
 from rackstream.features.loans.reader.loans import LoansReading
-from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.features.offerings.reader.offerings import OfferingReading
 from rackstream.features.offerings.reader.pending_calls import PendingCall
@@ -54,37 +54,39 @@ def without_superseded(notices: Sequence[Notice]) -> list[Notice]:
     return [notice for notice in notices if _SUPERSEDED.get(notice.kind) not in kinds]
 
 
-def of_state(cluster: ClusterReading) -> Iterator[Notice]:
+def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
     """The cluster's status, and the state of its figures."""
     status, reports = cluster.registered.status, cluster.reports
     action = _see(cluster.id, "See the cluster", "", "cluster view")
     if status is ClusterStatus.RETIRED:
         text = "This cluster is retired: it earns nothing more, and its shares are not traded."
-        yield Notice(Kind.RETIRED, Weight.WARNING, cluster.id, text, action, since=_end(cluster))
+        yield Notice(Kind.RETIRED, WARNING, cluster.id, text, action, since=_end(cluster))
         return
     if status is ClusterStatus.SUSPENDED:
         text = "This cluster is suspended: it gets no new leases or loans, so its income can fall."
-        yield Notice(Kind.SUSPENDED, Weight.WARNING, cluster.id, text, action)
+        yield Notice(Kind.SUSPENDED, WARNING, cluster.id, text, action)
     action = _see(cluster.id, "See the last measured hours", "#machine", "cluster uptime")
     epoch = reports.meters.epoch or cluster.registered.first_epoch - 1
     held = "the highest possible running cost is held back from its income"
     if reports.is_disputed:
         text = f"Figures of this cluster are disputed: until the arbiter has decided, {held}."
-        yield Notice(Kind.DISPUTED, Weight.WARNING, cluster.id, text, action, key=epoch)
+        yield Notice(Kind.DISPUTED, WARNING, cluster.id, text, action, key=epoch)
     if reports.is_stale and status >= ClusterStatus.LIVE:
         since = epoch_end(Epoch(epoch))
         text = f"No new figures since {utc(since)}: nobody knows what the GPUs did, and {held}."
-        yield Notice(Kind.STALE, Weight.WARNING, cluster.id, text, action, since=since, key=epoch)
+        yield Notice(Kind.STALE, WARNING, cluster.id, text, action, since=since, key=epoch)
 
 
-def of_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
+def warn_unpaid_hours(cluster_id: ClusterId, check: IncomeCheck) -> Iterator[Notice]:
     if check.is_warning:
         action = _see(cluster_id, "See who pays", "#payers", "cluster view")
         text, key = describe_check(check), "" if check.result is Result.LOW else check.result
-        yield Notice(Kind.UNPAID_HOURS, Weight.WARNING, cluster_id, text, action, key=key)
+        yield Notice(Kind.UNPAID_HOURS, WARNING, cluster_id, text, action, key=key)
 
 
-def of_outage(cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]) -> Iterator[Notice]:
+def warn_outage(
+    cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]
+) -> Iterator[Notice]:
     """A notice if less than half of the GPU time was available in the newest final hours."""
 
     def is_down(epoch: Epoch) -> bool:
@@ -99,10 +101,12 @@ def of_outage(cluster_id: ClusterId, measured: Mapping[Epoch, ClusterFigures]) -
             f" time since {utc(since)}. They earn nothing while they are down."
         )
         action = _see(cluster_id, "See the machine", "#machine", "cluster uptime")
-        yield Notice(Kind.OUTAGE, Weight.WARNING, cluster_id, text, action, since=since, key=since)
+        yield Notice(Kind.OUTAGE, WARNING, cluster_id, text, action, since=since, key=since)
 
 
-def of_offices(cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]) -> Iterator[Notice]:
+def warn_offices(
+    cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]
+) -> Iterator[Notice]:
     """A notice if an offered cluster has lost its operator. It always starts with one."""
     if "sponsor" in offices and not offices["operator"]:
         text = (
@@ -110,7 +114,7 @@ def of_offices(cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]) 
             " for a new one."
         )
         action = _see(cluster_id, "Propose an operator", "/votes#propose", "vote list")
-        yield Notice(Kind.NO_OPERATOR, Weight.WARNING, cluster_id, text, action)
+        yield Notice(Kind.NO_OPERATOR, WARNING, cluster_id, text, action)
 
 
 def _end(cluster: ClusterReading) -> int | None:
@@ -118,9 +122,8 @@ def _end(cluster: ClusterReading) -> int | None:
     return epoch_end(Epoch(last)) if cluster.registered.first_epoch and last else None
 
 
-def of_scheduled_spec(cluster: ClusterReading, values: Sequence[Any], at: int) -> Iterator[Notice]:
+def warn_scheduled_spec(cluster: ClusterReading, spec: ClusterSpec, at: int) -> Iterator[Notice]:
     """A notice if the specification that takes effect at the second `at` raises costs."""
-    spec = cluster_spec(values)
     rises = [
         f"{name} rises from {written(before)} to {written(after)}"
         for field, (name, written) in _COSTS.items()
@@ -129,27 +132,27 @@ def of_scheduled_spec(cluster: ClusterReading, values: Sequence[Any], at: int) -
     if rises:
         text = f"On {utc(at)}, {', and '.join(rises)}, which is paid before holders."
         action = _see(cluster.id, "Sell before then, if you disagree", "/market", "trade list")
-        yield Notice(Kind.COST_RISE, Weight.WARNING, cluster.id, text, action, at, key=at)
+        yield Notice(Kind.COST_RISE, WARNING, cluster.id, text, action, deadline=at, key=at)
 
 
-def of_reserve_draw(event: DecodedEvent, at: int) -> Notice:
+def reserve_draw_notice(event: DecodedEvent, at: int) -> Notice:
     fields, cluster_id = event.fields, event.fields["clusterId"]
     text = (
         f"On {utc(at)} the trustee paid {dollars(fields['amountUsd6'])} from the reserve for new"
         f" hardware to {fields['payee']}, and income fills the reserve again before holders get it."
     )
     action, key = _see(cluster_id, "See the reserve", "#spec", "cluster view"), fields["totalUsd6"]
-    return Notice(Kind.RESERVE_DRAW, Weight.INFO, cluster_id, text, action, since=at, key=key)
+    return Notice(Kind.RESERVE_DRAW, INFO, cluster_id, text, action, since=at, key=key)
 
 
-def of_offering(offering: OfferingReading) -> Iterator[Notice]:
+def warn_offering(offering: OfferingReading) -> Iterator[Notice]:
     if offering.state is OfferingState.FAILED:
         text = "This cluster will not be built: subscribers get back what is still in escrow."
         action = _see(offering.cluster_id, "See where the money is", "/offering", "offering view")
-        yield Notice(Kind.FAILED_OFFERING, Weight.ALERT, offering.cluster_id, text, action)
+        yield Notice(Kind.FAILED_OFFERING, ALERT, offering.cluster_id, text, action)
 
 
-def of_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iterator[Notice]:
+def warn_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iterator[Notice]:
     """A notice if the registrar has replaced the Vehicle, or can do so from the second `at`."""
     if is_replaced or at:
         verb = f"can replace, from {utc(at)} on," if at else "has replaced"
@@ -159,10 +162,10 @@ def of_vehicle(cluster_id: ClusterId, is_replaced: bool, at: int | None) -> Iter
         )
         action = _see(cluster_id, "See the terms at stake", "/offering", "offering view")
         kind = Kind.VEHICLE_REPLACED
-        yield Notice(kind, Weight.ALERT, cluster_id, text, action, at, key=at or "")
+        yield Notice(kind, ALERT, cluster_id, text, action, deadline=at, key=at or "")
 
 
-def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
+def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
     cluster_id = reading.cluster_id
     action = _see(cluster_id, "See the loans", "/loans", "loan view")
     for rank, loan in enumerate(reading.loans, start=1):
@@ -180,13 +183,22 @@ def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
             )
             command = f"rackstream loan repay {cluster_id} --loan {rank} --amount {usd6 // UNIT}"
             pay = Action(f"Pay {dollars(usd6)}", action.path, command, f"cure/{rank}")
-            yield Notice(Kind.DEFAULT, Weight.ALERT, cluster_id, text, pay, since=ends, key=key)
+            yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, pay, since=ends, key=key)
         elif loan.late_days:
             text = (
                 f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"
                 f" up, and from {utc(ends)} on it is in default."
             )
-            yield Notice(Kind.LATE_LOAN, Weight.WARNING, cluster_id, text, action, ends, since, key)
+            yield Notice(
+                Kind.LATE_LOAN,
+                WARNING,
+                cluster_id,
+                text,
+                action,
+                deadline=ends,
+                since=since,
+                key=key,
+            )
         if loan.lendable_usd6:
             text = (
                 f"The cluster is borrowing up to {dollars(terms.principal_usd6)} at"
@@ -194,10 +206,10 @@ def of_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
                 " holders get income."
             )
             key = f"{rank}-{terms.lend_until}"
-            yield Notice(Kind.NEW_LOAN, Weight.INFO, cluster_id, text, action, key=key)
+            yield Notice(Kind.NEW_LOAN, INFO, cluster_id, text, action, key=key)
 
 
-def of_calls(
+def warn_calls(
     cluster_id: ClusterId, calls: Iterable[PendingCall], debts: Mapping[Address, int], now: int
 ) -> Iterator[Notice]:
     """Notices of calls that need no further consent. `debts` has the debt of each loan."""
@@ -210,10 +222,10 @@ def of_calls(
             text = f"This change is agreed, and can be made {when}: {title}."
             kind = Kind.NEW_LOAN if call.target in debts else Kind.RUNNING_NOTICE
             key = call.id.hex()[:16]
-            yield Notice(kind, Weight.WARNING, cluster_id, text, action, deadline, key=key)
+            yield Notice(kind, WARNING, cluster_id, text, action, deadline=deadline, key=key)
 
 
-def of_votes(votes: Votes, now: int) -> Iterator[Notice]:
+def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
     """The open proposals, and the objections that are due. A proposal's key is its short id."""
     cluster_id = votes.seat.cluster_id
     for proposal in votes.proposals:
@@ -223,25 +235,27 @@ def of_votes(votes: Votes, now: int) -> Iterator[Notice]:
         if proposal.state is ProposalState.PENDING:
             text = f"Only shares that are delegated by {utc(begins)} can vote on: {titles}."
             action = _see(cluster_id, "Delegate", page, "vote delegate")
-            yield Notice(Kind.DELEGATION, Weight.WARNING, cluster_id, text, action, begins, key=key)
+            yield Notice(
+                Kind.DELEGATION, WARNING, cluster_id, text, action, deadline=begins, key=key
+            )
         if proposal.state in (ProposalState.PENDING, ProposalState.ACTIVE):
             text = f"Holders vote from {utc(begins)} to {utc(ends)} on: {titles}."
             action = _see(cluster_id, "See the proposal, and vote", page, "vote list")
-            yield Notice(Kind.VOTE, Weight.WARNING, cluster_id, text, action, ends, key=key)
+            yield Notice(Kind.VOTE, WARNING, cluster_id, text, action, deadline=ends, key=key)
     for due in votes.due_objections(now):
         key, deadline = due.call.id.hex()[:16], due.lapses_at or due.call.ready_at
         page = f"/votes#{'objection' if due.lapses_at else 'call'}{key}"
         text, action = describe_objection(due), _see(cluster_id, "Object", page, "vote list")
-        yield Notice(Kind.OBJECTION, Weight.ALERT, cluster_id, text, action, deadline, key=key)
+        yield Notice(Kind.OBJECTION, ALERT, cluster_id, text, action, deadline=deadline, key=key)
 
 
-def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
+def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
     stage, floor = sale.stage(now), sale.floor_usd6
     action = _see(cluster.id, "See the bids", "/auction", "auction view")
     if stage is Stage.FAILED or (stage is Stage.NONE and sale.number and floor):
         lowest = f"is {dollars(floor)}" if stage is Stage.NONE else "is a quarter lower"
         text = f"The last auction of this cluster sold nothing: the next one’s floor {lowest}."
-        yield Notice(Kind.FAILED_AUCTION, Weight.WARNING, cluster.id, text, action, key=sale.number)
+        yield Notice(Kind.FAILED_AUCTION, WARNING, cluster.id, text, action, key=sale.number)
     if sale.division is None or stage not in (Stage.BIDDING, Stage.CLOSING, Stage.SOLD):
         return
     bid = dollars(sale.bids[0].amount_usd6)
@@ -251,7 +265,7 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
             f"This cluster was sold for {bid} and earns nothing more: its lenders get"
             f" {dollars(sale.division.lenders_usd6)}, and holders {each}."
         )
-        yield Notice(Kind.SOLD, Weight.ALERT, cluster.id, text, action, since=_end(cluster))
+        yield Notice(Kind.SOLD, ALERT, cluster.id, text, action, since=_end(cluster))
         return
     ends = sale.lot.ends_at if stage is Stage.BIDDING else None
     until = f" until {utc(ends)}" if ends else ", and bidding has ended"
@@ -260,10 +274,12 @@ def of_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]:
         outcome = f"but needs a bid of {price(floor)}, the floor, and only {bid} is bid"
     text = f"This cluster is being auctioned{until}: a sale ends its income, {outcome}."
     since = sale.bids[-1].at
-    yield Notice(Kind.AUCTION, Weight.ALERT, cluster.id, text, action, ends, since, sale.number)
+    yield Notice(
+        Kind.AUCTION, ALERT, cluster.id, text, action, deadline=ends, since=since, key=sale.number
+    )
 
 
-def of_bidder(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
+def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
     """The state of a wallet's highest bid in a running auction."""
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
     if sale.lot is None or rank is None:
@@ -273,8 +289,10 @@ def of_bidder(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
     key = f"{sale.number}-{usd6}"
     if rank == 0:
         text = f"The auction holds your {dollars(usd6)} until it ends, or somebody bids more."
-        yield Notice(Kind.LEADING_BID, Weight.INFO, cluster_id, text, action, key=key)
+        yield Notice(Kind.LEADING_BID, INFO, cluster_id, text, action, key=key)
     elif sale.stage(now) is Stage.BIDDING:
         ends, since = sale.lot.ends_at, sale.bids[rank - 1].at
         text = f"Your bid of {dollars(usd6)} no longer leads: you can bid again until {utc(ends)}."
-        yield Notice(Kind.OUTBID, Weight.WARNING, cluster_id, text, action, ends, since, key)
+        yield Notice(
+            Kind.OUTBID, WARNING, cluster_id, text, action, deadline=ends, since=since, key=key
+        )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import IntEnum, StrEnum
 from typing import NamedTuple
 
@@ -11,12 +11,15 @@ from rackstream.formatting import LAST_DATE
 from rackstream.types import ClusterId
 
 
-class Weight(IntEnum):
+class Severity(IntEnum):
     """ALERT: money is being lost or taken. WARNING: that can follow, or the reader must act."""
 
     INFO = 0
     WARNING = 1
     ALERT = 2
+
+
+INFO, WARNING, ALERT = Severity
 
 
 class Kind(StrEnum):
@@ -68,20 +71,21 @@ class Action(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """One thing to know. Times are Unix seconds.
+    """A risk, deadline or event that an investor should know about. Times are Unix seconds.
 
     Attributes:
         cluster_id: None if it concerns the wallet in all clusters.
         text: A sentence or two, without text that strangers have chosen.
-        since: Its start, if the chain says so.
-        key: Tells it from others of its kind and cluster, also from earlier ones.
+        since: Its start, if the chain records one.
+        key: Distinguishes it from other notices of its kind and cluster, including past ones.
     """
 
     kind: Kind
-    weight: Weight
+    severity: Severity
     cluster_id: ClusterId | None
     text: str
     action: Action
+    _: KW_ONLY
     deadline: int | None = None
     since: int | None = None
     key: object = ""
@@ -102,7 +106,7 @@ class Notice:
     @property
     def term(self) -> str:
         """The notice as a line of a confirmation. Pages make users acknowledge each "Warning"."""
-        return f"{'Warning' if self.weight else 'Note'}: {self.title}. {self.text}"
+        return f"{'Warning' if self.severity else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:
         return f"{self.term} {self.action.label}: `{self.action.command}`"
@@ -110,9 +114,9 @@ class Notice:
 
 def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
     """Sort notices by severity, the highest first, then by deadline."""
-    return sorted(notices, key=lambda notice: (-notice.weight, notice.deadline or LAST_DATE))
+    return sorted(notices, key=lambda notice: (-notice.severity, notice.deadline or LAST_DATE))
 
 
 def marks(notices: Iterable[Notice]) -> list[Kind]:
     """The kinds that a list shows beside a cluster."""
-    return list(dict.fromkeys(notice.kind for notice in notices if notice.weight))
+    return list(dict.fromkeys(notice.kind for notice in notices if notice.severity))

@@ -11,7 +11,7 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.features.clusters.messages import both_offices
-from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
 from rackstream.features.offerings.promises import has_safeguards
 from rackstream.features.shares.contract import Order
 from rackstream.features.shares.reader import OpenOrderReader
@@ -39,12 +39,12 @@ class OfficerReader:
         action = Action("See what they can do", _GLOSSARY, "rackstream legal-order list")
         notices = [
             Notice(
-                Kind.BOTH_OFFICES, Weight.WARNING, cluster_id, both_offices(one), action, key=one
+                Kind.BOTH_OFFICES, WARNING, cluster_id, both_offices(account), action, key=account
             )
-            for one in sorted(trustees & agents)
+            for account in sorted(trustees & agents)
         ]
         if has_vote and self._orders:
-            notices += _of_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
+            notices += _warn_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
         return notices
 
     @cached(BLOCKS_KEPT)
@@ -58,7 +58,7 @@ class OfficerReader:
         return holders
 
 
-def _of_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:
+def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:
     """One notice for all open forced transfers, since one vote cancels them."""
     if not orders:
         return
@@ -70,11 +70,11 @@ def _of_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[No
     command = f"rackstream vote propose {cluster_id} --cancel-transfers {last}"
     action = Action("Propose to cancel them", f"/cluster/{cluster_id}/votes", command)
     yield Notice(
-        Kind.FORCED_TRANSFER, Weight.WARNING, cluster_id, text, action, at, key=f"all-{last}"
+        Kind.FORCED_TRANSFER, WARNING, cluster_id, text, action, deadline=at, key=f"all-{last}"
     )
 
 
-def of_own_recovery(order: Order) -> Notice:
+def recovery_notice(order: Order) -> Notice:
     """Tells the new wallet to execute its recovery."""
     text = (
         f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
@@ -84,10 +84,10 @@ def of_own_recovery(order: Order) -> Notice:
     action, cluster_id = Action("Execute it", _GLOSSARY, command), ClusterId(order.cluster_id)
     return Notice(
         Kind.RECOVERY,
-        Weight.WARNING,
+        WARNING,
         cluster_id,
         text,
         action,
-        order.expires_at,
+        deadline=order.expires_at,
         key=order.order_id,
     )

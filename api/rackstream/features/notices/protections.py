@@ -44,7 +44,7 @@ class Protection:
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 
-def of_gpus(assurance: Assurance) -> Protection:
+def assess_gpus(assurance: Assurance) -> Protection:
     if assurance.level is Level.DECLARED:
         title, text = "GPUs only declared", "Nothing proves that they exist."
     elif assurance.level is Level.PROMISED:
@@ -58,7 +58,7 @@ def of_gpus(assurance: Assurance) -> Protection:
     return Protection("gpus", Standing.CAUTION, title, text)
 
 
-def of_rights(offering: OfferingReading | None, party: Party) -> Protection:
+def assess_rights(offering: OfferingReading | None, party: Party) -> Protection:
     if offering is None:
         text = "It can raise costs or retire the cluster. Owners have no vote and no promises."
         return Protection("rights", Standing.WARNING, "The issuer decides alone", text)
@@ -75,7 +75,7 @@ def of_rights(offering: OfferingReading | None, party: Party) -> Protection:
     return Protection("rights", Standing.PROTECTED, f"{who} have rights", text)
 
 
-def of_unbuilt(offering: OfferingReading | None) -> Protection:
+def assess_unbuilt(offering: OfferingReading | None) -> Protection:
     """The answer about income before the cluster is live."""
     text = "No income is measured."
     if offering and (bps := offering.terms.on_order_bps):
@@ -83,7 +83,7 @@ def of_unbuilt(offering: OfferingReading | None) -> Protection:
     return Protection("income", Standing.CAUTION, "Not running yet", text)
 
 
-def of_income(check: IncomeCheck | None) -> Protection:
+def assess_income(check: IncomeCheck | None) -> Protection:
     """The answer about a live cluster's income. `check` is None while payments are being read."""
     if check and check.result is Result.MATCHES:
         text = "It is near what the GPUs’ work is worth."
@@ -95,7 +95,7 @@ def of_income(check: IncomeCheck | None) -> Protection:
     return Protection("income", standing, "Income not checked", "The operator could withhold some.")
 
 
-def of_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> Protection:
+def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> Protection:
     if party == "lenders":
         text = "Only running costs and more senior loans come first."
         return Protection("rank", Standing.PROTECTED, "Paid before owners", text)
@@ -112,7 +112,7 @@ def of_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool) -> 
     return Protection("rank", Standing.CAUTION, title, text)
 
 
-def of_exit(
+def assess_exit(
     offering: OfferingReading | None, party: Party, lock_ups: Sequence[int], *, awaits_gpus: bool
 ) -> Protection:
     """The answer about getting out. `lock_ups` has the Unix second at which each lock-up ends."""

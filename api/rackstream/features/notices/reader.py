@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block, ClusterStatus
+from rackstream.chain.views import Block, ClusterSpec, ClusterStatus
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.auctions.reader import AuctionReader, Sale
@@ -37,7 +37,7 @@ from rackstream.features.offerings.reader.offerings import (
 from rackstream.features.votes.reader import VoteReader
 from rackstream.formatting import SECONDS_A_DAY
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import Address, ClusterId
+from rackstream.types import Address, ClusterId, Epoch
 
 NEWS_SECONDS: Final = 30 * SECONDS_A_DAY
 """The time for which a draw on the reserve or a refunded offering stays a notice."""
@@ -69,23 +69,23 @@ class NoticeReader:
             names = ["OperationScheduled"]
             self._schedules = FollowedEvents(platform.authority, names, first_block(platform))
 
-    async def of_clusters(
+    async def read_many(
         self, reading: BlockReader, cluster_ids: Iterable[int]
     ) -> dict[int, list[Notice]]:
         """The notices of several clusters, by cluster id."""
         ids = sorted(set(cluster_ids))
-        found = await map_concurrently(lambda one: self.of_cluster(reading, one), ids, _PARALLEL)
+        found = await map_concurrently(lambda id_: self.read(reading, id_), ids, _PARALLEL)
         return dict(zip(ids, found, strict=True))
 
     async def terms(self, cluster_ids: Iterable[int], party: Party | None = None) -> list[str]:
         """The lines for a review: current notices and, for a `party`, its protections."""
         reading, terms = await newest_block(self._platform), list[str]()
-        for cluster_id, notices in (await self.of_clusters(reading, cluster_ids)).items():
+        for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
             if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
                 # That notice says the same, with the figures.
-                found = [one for one in found if one.topic != "income"]
-            terms += [*(one.term for one in notices), *(one.term(cluster_id) for one in found)]
+                found = [check for check in found if check.topic != "income"]
+            terms += [*(item.term for item in notices), *(item.term(cluster_id) for item in found)]
         return terms
 
     async def protections(
@@ -112,11 +112,11 @@ class NoticeReader:
             sheet = await self.offerings.term_sheet(reading.block, offering)
             awaits_gpus, lock_ups = True, list(sheet.locked_until.values())
         found = [
-            protections.of_gpus(cluster.assurance),
-            protections.of_rights(offering, party),
-            protections.of_income(check) if is_live else protections.of_unbuilt(offering),
-            protections.of_rank(loans, party, has_tranches=bool(tranches)),
-            protections.of_exit(offering, party, lock_ups, awaits_gpus=awaits_gpus),
+            protections.assess_gpus(cluster.assurance),
+            protections.assess_rights(offering, party),
+            protections.assess_income(check) if is_live else protections.assess_unbuilt(offering),
+            protections.assess_rank(loans, party, has_tranches=bool(tranches)),
+            protections.assess_exit(offering, party, lock_ups, awaits_gpus=awaits_gpus),
         ]
         return sorted(found, key=lambda protection: list(Standing).index(protection.standing))
 
@@ -127,22 +127,22 @@ class NoticeReader:
         ends = (day * SECONDS_A_DAY for day in limits.lockedUntilDay)
         return [end for end in ends if end > block.time]
 
-    async def of_cluster(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
+    async def read(self, reading: BlockReader, cluster_id: int) -> list[Notice]:
         """The cluster's notices, the most urgent first."""
         block, cluster_id = reading.block, reading.known(cluster_id)
-        cluster, offering, (spec, from_epoch), operation = await asyncio.gather(
+        cluster, offering, change, operation = await asyncio.gather(
             reading.cluster(cluster_id),
             self.offerings.at(block, cluster_id),
-            self._registered(block, "scheduledSpec", cluster_id),
-            self._of_operation(reading, cluster_id),
+            self._scheduled_spec(block, cluster_id),
+            self._operation(reading, cluster_id),
         )
-        notices = [*messages.of_state(cluster), *await self._reserve_draws(cluster, block)]
-        if epoch_start(from_epoch) > block.time:
-            notices += messages.of_scheduled_spec(cluster, spec, epoch_start(from_epoch))
+        notices = [*messages.warn_state(cluster), *await self._reserve_draws(cluster, block)]
+        if change and (starts_at := epoch_start(Epoch(change[1]))) > block.time:
+            notices += messages.warn_scheduled_spec(cluster, change[0], starts_at)
         notices += operation
         notices += await self._officers.notices(block, cluster_id, has_vote=offering is not None)
         if offering is not None:
-            financing = self._of_financing(reading, cluster, offering)
+            financing = self._financing(reading, cluster, offering)
             notices += await unless_broken(financing, cluster_id) or ()
         return by_urgency(messages.without_superseded(notices))
 
@@ -152,19 +152,19 @@ class NoticeReader:
             return None
         return await unless_broken(self.auctions.sale(cluster_id, block), cluster_id)
 
-    async def _of_operation(self, reading: BlockReader, cluster_id: ClusterId) -> list[Notice]:
+    async def _operation(self, reading: BlockReader, cluster_id: ClusterId) -> list[Notice]:
         status = (await reading.cluster(cluster_id)).registered.status
         is_running = status in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED)
         payers = await self.payers.find(reading, cluster_id) if is_running else None
         if payers is None:
             return []
         return [
-            *messages.of_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id)),
-            *messages.of_outage(cluster_id, payers.measured),
-            *messages.of_offices(cluster_id, payers.offices),
+            *messages.warn_unpaid_hours(cluster_id, await self.income.check(payers, cluster_id)),
+            *messages.warn_outage(cluster_id, payers.measured),
+            *messages.warn_offices(cluster_id, payers.offices),
         ]
 
-    async def _of_financing(
+    async def _financing(
         self, reading: BlockReader, cluster: ClusterReading, offering: OfferingReading
     ) -> list[Notice]:
         block, vehicle = reading.block, offering.totals.vehicle
@@ -173,29 +173,33 @@ class NoticeReader:
             self.loans.pending_calls(reading, cluster.id),
             self.votes.votes(cluster.id, block),
             self.auctions.sale(cluster.id, block),
-            self._registered(block, "issuerOf", cluster.id),
+            self._issuer(block, cluster.id),
             self._replacements(block),
         )
-        notices = list(messages.of_sale(cluster, sale, block.time)) if sale else []
+        notices = list(messages.warn_sale(cluster, sale, block.time)) if sale else []
         if cluster.registered.status is ClusterStatus.RETIRED:
             return notices
         return [
             *notices,
-            *messages.of_offering(offering),
-            *messages.of_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id)),
-            *(messages.of_loans(loans, block.time) if loans else ()),
-            *messages.of_calls(cluster.id, calls, loans.debts_usd6 if loans else {}, block.time),
-            *(messages.of_votes(votes, block.time) if votes else ()),
+            *messages.warn_offering(offering),
+            *messages.warn_vehicle(cluster.id, issuer != vehicle, replaced_at.get(cluster.id)),
+            *(messages.warn_loans(loans, block.time) if loans else ()),
+            *messages.warn_calls(cluster.id, calls, loans.debts_usd6 if loans else {}, block.time),
+            *(messages.warn_votes(votes, block.time) if votes else ()),
         ]
 
     @cached()
-    async def _registered(self, block: Block, view: str, cluster_id: ClusterId) -> Any:
-        return await self._platform.registry.read(view, cluster_id, block=block.number)
+    async def _scheduled_spec(self, block: Block, id_: ClusterId) -> tuple[ClusterSpec, int] | None:
+        return await self._platform.registry.scheduled_spec(id_, block=block.number)
+
+    @cached()
+    async def _issuer(self, block: Block, id_: ClusterId) -> Address:
+        return Address(await self._platform.registry.read("issuerOf", id_, block=block.number))
 
     async def _reserve_draws(self, cluster: ClusterReading, block: Block) -> list[Notice]:
         events = await self._draws_until(block) if cluster.income.reserve_drawn else []
         return [
-            messages.of_reserve_draw(event, at)
+            messages.reserve_draw_notice(event, at)
             for event in events
             if event.fields["clusterId"] == cluster.id
             and (at := await self._draws.time_of(event)) > block.time - NEWS_SECONDS

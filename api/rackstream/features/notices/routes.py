@@ -30,7 +30,7 @@ async def get_cluster_notices(request: Request, cluster_id: ClusterIdPath) -> Re
     """Show these notices to anybody who is about to invest in the cluster."""
     site = site_of(request)
     reading = await site.get(ChainReader).latest()
-    notices = await site.get(NoticeReader).of_cluster(reading, cluster_id)
+    notices = await site.get(NoticeReader).read(reading, cluster_id)
     return answer(request, notices_answer(reading.block, notices))
 
 

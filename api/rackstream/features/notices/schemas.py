@@ -53,7 +53,7 @@ def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:
             notice,
             notice.action,
             kind=notice.code,
-            weight=notice.weight.name.lower(),
+            weight=notice.severity.name.lower(),
             action=notice.action.label,
         )
         for notice in notices

@@ -61,7 +61,7 @@ async def offerings_page(request: Request, before: str = "") -> Response:
         "offerings.html",
         reading=reading,
         offerings=[await _page(reading, offering) for offering in found],
-        notices=await site.notices.of_clusters(reading, shown),
+        notices=await site.notices.read_many(reading, shown),
         before=shown[-1] if len(offered) > len(shown) else None,
     )
 

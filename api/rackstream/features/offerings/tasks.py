@@ -107,7 +107,7 @@ class OfferingTasks(TaskFinder):
         return refunds
 
     async def due(self) -> list[Task]:
-        return await for_each_offering(self.context, self._of_cluster) + await super().due()
+        return await for_each_offering(self.context, self._find_due) + await super().due()
 
     async def _refunds(self, cluster_id: ClusterId, block: int) -> list[Task]:
         offering = self._offering
@@ -125,7 +125,7 @@ class OfferingTasks(TaskFinder):
         investors = await self._reader.subscribers(cluster_id, block)
         return [task for task in await map_concurrently(refund, investors, _PARALLEL_CALLS) if task]
 
-    async def _of_cluster(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
+    async def _find_due(self, cluster_id: ClusterId, vehicle: Vehicle) -> list[Task]:
         block = await self.platform.client.block()
         state = await self._offering.state_of(cluster_id)
         totals = await self._offering.totals_of(cluster_id)

@@ -95,7 +95,7 @@ class OutlookReader:
         warnings = [outlook.warning] if outlook.warning else []
         if tranches and not loans:
             warnings.append("Lenders whose terms are unknown are left out, but are paid first.")
-        if offering and Kind.AUCTION in marks(await self._notices.of_cluster(reading, cluster_id)):
+        if offering and Kind.AUCTION in marks(await self._notices.read(reading, cluster_id)):
             warnings.insert(
                 0, "The GPUs are being auctioned. If they are sold, none of this holds."
             )
@@ -110,7 +110,7 @@ class OutlookReader:
         now = epoch_at(block.time)
         leases = [
             lease
-            for lease in book.of_cluster(cluster.id)
+            for lease in book.leases_in(cluster.id)
             if lease.rent_from_usd6(now) and lease.lessee not in payers.related
         ]
         agents = {loan.state.terms.agent for loan in loans.loans if loan.debt_usd6} if loans else ()

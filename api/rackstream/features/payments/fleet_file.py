@@ -103,7 +103,7 @@ def remove_server(fleet: Path, url: str, model: str | None = None) -> list[str]:
     for entry in content["upstreams"]:
         if _is_at(entry, url) and isinstance(entry.get("models"), dict):
             names = [name for name in entry["models"] if model in (None, name)]
-            entry["models"] = {key: one for key, one in entry["models"].items() if key not in names}
+            entry["models"] = {key: own for key, own in entry["models"].items() if key not in names}
             removed += names
     if not removed:
         wanted = host_of(url) if model is None else f"{host_of(url)} with the model {model!r}"

@@ -165,13 +165,13 @@ class AccountReader:
             self.trades.book(block), self.share_loans.book(block), self._invested(block, owner)
         )
         entries = [
-            *ledger.of_trades(owner, await self.trades.reader.trades_of(trades, owner)),
-            *ledger.of_collateral(owner, loans),
+            *ledger.trade_entries(owner, await self.trades.reader.trades_of(trades, owner)),
+            *ledger.collateral_entries(owner, loans),
         ]
         for cluster_id, event, time in financing.events if financing else ():
             if offering := await self.notices.offerings.at(block, cluster_id):
                 price_usd6 = offering.terms.price_usd6
-                entries.append(ledger.of_financing(event, time, cluster_id, price_usd6))
+                entries.append(ledger.financing_entry(event, time, cluster_id, price_usd6))
         return sorted(entries, key=lambda entry: entry.time)
 
     @cached()

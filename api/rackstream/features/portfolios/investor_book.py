@@ -116,7 +116,7 @@ class InvestorBook:
         ranked = sorted(lent, key=known.__getitem__)
         subscribed = subscribers.clusters.of(account)
         groups = [*subscribed.items(), *((known[it][0], lent[it]) for it in ranked)]
-        events = [(key, one, await self._events.time_of(one)) for key, own in groups for one in own]
+        events = [(key, log, await self._events.time_of(log)) for key, own in groups for log in own]
         loans = [(known[it][0], it) for it in ranked]
         auctioned = sorted(self._bids.contracts[auction][0] for auction in bidders.of(account))
         return Investments(sorted(subscribed), loans, events, auctioned)

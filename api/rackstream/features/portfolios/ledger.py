@@ -35,7 +35,7 @@ class LedgerEntry:
     tx_hash: bytes
 
 
-def of_trades(
+def trade_entries(
     owner: Address, trades: Iterable[tuple[ClusterId, ShareTrade]]
 ) -> Iterator[LedgerEntry]:
     for cluster_id, trade in trades:
@@ -44,7 +44,7 @@ def of_trades(
         yield LedgerEntry(trade.time, cluster_id, kind, *amounts, trade.tx_hash)
 
 
-def of_collateral(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
+def collateral_entries(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
     """Entries for the collateral that the account bought, and for its own that was sold."""
     for sale in book.sales.of(owner).values():
         fields, tx_hash = sale.event.fields, sale.event.log.tx_hash
@@ -54,7 +54,7 @@ def of_collateral(owner: Address, book: ShareLoanBook) -> Iterator[LedgerEntry]:
                 yield LedgerEntry(sale.time, fields["clusterId"], kind, *amounts, tx_hash)
 
 
-def of_financing(
+def financing_entry(
     event: DecodedEvent, time: int, cluster_id: ClusterId, price_usd6: int
 ) -> LedgerEntry:
     """The entry for an event of `Investments.events`. `price_usd6` is the offering's price."""

@@ -10,9 +10,17 @@ from typing import Final
 
 from rackstream.chain.views import Attestation
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
-from rackstream.features.notices.messages import of_bidder
-from rackstream.features.notices.notice import Action, Kind, Notice, Weight, by_urgency
-from rackstream.features.notices.officers import of_own_recovery
+from rackstream.features.notices.messages import bid_notices
+from rackstream.features.notices.notice import (
+    ALERT,
+    INFO,
+    WARNING,
+    Action,
+    Kind,
+    Notice,
+    by_urgency,
+)
+from rackstream.features.notices.officers import recovery_notice
 from rackstream.features.notices.reader import NEWS_SECONDS
 from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.portfolios.ledger import EntryKind
@@ -55,26 +63,26 @@ class WalletNotices:
     async def read(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         """All notices of an account, the most urgent first."""
         block, owner = account.block, account.owner
-        of_clusters, freezes, orders, attestation = await asyncio.gather(
-            self._of_clusters(reading, account),
+        by_stake, freezes, orders, attestation = await asyncio.gather(
+            self._by_stake(reading, account),
             self._freezes(account),
             self._orders.of(block, owner),
             self._platform.identity.attestation_of(owner, block=block.number),
         )
-        recoveries = map(of_own_recovery, await self._orders.recoveries_to(block, owner))
+        recoveries = map(recovery_notice, await self._orders.recoveries_to(block, owner))
         own = (
-            *map(_of_order, orders),
+            *map(_warn_order, orders),
             *recoveries,
-            *_of_admission(attestation, block.time),
+            *_warn_admission(attestation, block.time),
             *freezes,
         )
-        return by_urgency([*of_clusters, *own, *_of_commitments(account), *_of_money(account)])
+        return by_urgency([*by_stake, *own, *_warn_commitments(account), *_warn_money(account)])
 
-    async def _of_clusters(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
+    async def _by_stake(self, reading: BlockReader, account: AccountReading) -> list[Notice]:
         reader, owner = self._accounts.notices, account.owner
         held, offers = +held_units(account), await self._open_offers(account)
         pledged = {loan.history.id.cluster_id for loan in account.own_loans if loan.shares}
-        recent = [one for one in account.entries if one.time > account.block.time - NEWS_SECONDS]
+        recent = [row for row in account.entries if row.time > account.block.time - NEWS_SECONDS]
         invested = {
             *held,
             *offers,
@@ -88,21 +96,26 @@ class WalletNotices:
         leased = {lease.cluster_id for lease in account.leases if not lease.is_settled}
         found = [
             notice
-            for key, notices in (await reader.of_clusters(reading, invested | leased)).items()
+            for key, notices in (await reader.read_many(reading, invested | leased)).items()
             for notice in notices
             if key in invested or notice.kind in _FOR_LESSEES
             if key in held or notice.kind not in _FOR_HOLDERS
         ]
-        votes = {ClusterId(one.cluster_id or 0) for one in found if one.kind is Kind.VOTE}
+        votes = {ClusterId(notice.cluster_id or 0) for notice in found if notice.kind is Kind.VOTE}
         waiting = await reader.votes.waiting_for(owner, votes, account.block)
         for sale in account.sales:
-            found += of_bidder(sale, owner, account.block.time)
-        alerts = {notice.cluster_id for notice in found if notice.weight is Weight.ALERT}
+            found += bid_notices(sale, owner, account.block.time)
+        alerts = {notice.cluster_id for notice in found if notice.severity is ALERT}
         # Nobody can take an offer in a cluster that is sold.
         alerts -= {notice.cluster_id for notice in found if notice.kind is Kind.SOLD}
         return [
-            *_for_voter(found, [one for one in waiting if isinstance(one, WaitingVote)], pledged),
-            *(_of_offer(owner, offer) for key in offers if key in alerts for offer in offers[key]),
+            *_for_voter(found, [due for due in waiting if isinstance(due, WaitingVote)], pledged),
+            *(
+                _warn_offer(owner, offer)
+                for key in offers
+                if key in alerts
+                for offer in offers[key]
+            ),
         ]
 
     async def _open_offers(self, account: AccountReading) -> dict[ClusterId, list[_Offer]]:
@@ -133,7 +146,7 @@ class WalletNotices:
             if deadline := ends if ends > at.time else None:
                 text += f"; unless the trustee confirms it, it can be lifted from {utc(ends)} on"
             notices.append(
-                Notice(Kind.FREEZE, Weight.ALERT, cluster_id, f"{text}.", _LEGAL, deadline)
+                Notice(Kind.FREEZE, ALERT, cluster_id, f"{text}.", _LEGAL, deadline=deadline)
             )
         return notices
 
@@ -159,7 +172,7 @@ def _for_voter(
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
         if notice.kind is Kind.VOTE and notice.key not in asked | pending:
-            yield replace(notice, weight=Weight.INFO)
+            yield replace(notice, severity=INFO)
         elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
             hint = "Shares in your loan wallet count only if you repay and release them first."
             yield replace(notice, text=f"{notice.text} {hint}")
@@ -167,7 +180,7 @@ def _for_voter(
             yield notice
 
 
-def _of_offer(owner: Address, offer: _Offer) -> Notice:
+def _warn_offer(owner: Address, offer: _Offer) -> Notice:
     what, noun, page = (
         ("buy", "trade", "market")
         if isinstance(offer, PostedShareOffer)
@@ -179,10 +192,10 @@ def _of_offer(owner: Address, offer: _Offer) -> Notice:
     )
     key = short_offer_id(offer.id)
     action = Action("Cancel it", f"/portfolio/{owner}/{page}", f"rackstream {noun} cancel {key}")
-    return Notice(Kind.OPEN_OFFER, Weight.ALERT, offer.terms.cluster_id, text, action, key=key)
+    return Notice(Kind.OPEN_OFFER, ALERT, offer.terms.cluster_id, text, action, key=key)
 
 
-def _of_order(order: Order) -> Notice:
+def _warn_order(order: Order) -> Notice:
     kind, what = (
         (Kind.RECOVERY, "everything from this wallet, as a lost one,")
         if order.kind is OrderKind.RECOVERY
@@ -194,10 +207,10 @@ def _of_order(order: Order) -> Notice:
         f" {utc(order.executable_at)} on{unless}; trustee or transfer agent can still cancel it."
     )
     cluster_id, deadline = ClusterId(order.cluster_id), order.executable_at
-    return Notice(kind, Weight.ALERT, cluster_id, text, _LEGAL, deadline, key=order.order_id)
+    return Notice(kind, ALERT, cluster_id, text, _LEGAL, deadline=deadline, key=order.order_id)
 
 
-def _of_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:
+def _warn_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]:
     if attestation and abs((ends := attestation.expires_at) - now) <= ADMISSION_SECONDS:
         text = (
             f"Your admission as an investor {'ends' if now < ends else 'ended'} on {utc(ends)}:"
@@ -205,10 +218,10 @@ def _of_admission(attestation: Attestation | None, now: int) -> Iterator[Notice]
         )
         action = Action("Renew it", "/ready", "rackstream profile view")
         deadline = ends if now < ends else None
-        yield Notice(Kind.ADMISSION, Weight.WARNING, None, text, action, deadline, key=ends)
+        yield Notice(Kind.ADMISSION, WARNING, None, text, action, deadline=deadline, key=ends)
 
 
-def _of_commitments(account: AccountReading) -> Iterator[Notice]:
+def _warn_commitments(account: AccountReading) -> Iterator[Notice]:
     """Notices of called loans against shares, and of subscriptions that can still be withdrawn."""
     for loan in account.borrowed:
         if loan.phase in (LoanPhase.CALLED, LoanPhase.AUCTION):
@@ -227,7 +240,14 @@ def _of_commitments(account: AccountReading) -> Iterator[Notice]:
             deadline, since = (ends, called_at) if is_called else (None, ends)
             key = f"{borrower}-{ends}"
             yield Notice(
-                Kind.CALLED_LOAN, Weight.ALERT, cluster_id, text, action, deadline, since, key
+                Kind.CALLED_LOAN,
+                ALERT,
+                cluster_id,
+                text,
+                action,
+                deadline=deadline,
+                since=since,
+                key=key,
             )
     for row in account.subscriptions:
         if row.can_withdraw:
@@ -239,10 +259,10 @@ def _of_commitments(account: AccountReading) -> Iterator[Notice]:
             action = Action(
                 "See the subscription", path, f"rackstream offering unsubscribe {cluster_id}"
             )
-            yield Notice(Kind.WITHDRAWAL, Weight.INFO, cluster_id, text, action, ends)
+            yield Notice(Kind.WITHDRAWAL, INFO, cluster_id, text, action, deadline=ends)
 
 
-def _of_money(account: AccountReading) -> Iterator[Notice]:
+def _warn_money(account: AccountReading) -> Iterator[Notice]:
     """Notices of the money that a claim would pay, except income that is still streaming."""
     waiting = defaultdict[ClusterId | None, Counter[str]](Counter)
     for due in account.dues:
@@ -256,4 +276,4 @@ def _of_money(account: AccountReading) -> Iterator[Notice]:
         if (usd6 := amounts.total()) >= CENT:
             text = f"{dollars(usd6)} waits for you: {', '.join(amounts)}."
             key = "-".join(name.split()[-1] for name in amounts)
-            yield Notice(Kind.MONEY_WAITING, Weight.INFO, cluster_id, text, action, key=key)
+            yield Notice(Kind.MONEY_WAITING, INFO, cluster_id, text, action, key=key)

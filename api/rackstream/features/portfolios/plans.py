@@ -244,7 +244,7 @@ class PurchasePlanner:
         """The cheapest offers of one cluster that the buyer can take, or why there are none."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
-        for notice in await self._reader.accounts.notices.of_cluster(reading, cluster.id):
+        for notice in await self._reader.accounts.notices.read(reading, cluster.id):
             if notice.kind in _AVOIDED:
                 return notice.text
         share = (await platform.share(cluster.id)).address

@@ -117,7 +117,7 @@ def held_units(account: AccountReading) -> Counter[ClusterId]:
     return units
 
 
-def of_shares(
+def value_shares(
     account: AccountReading,
     cluster_id: ClusterId,
     book_usd6: int,
@@ -200,7 +200,7 @@ class Default(NamedTuple):
         return 0
 
 
-def of_loans(
+def value_loans(
     account: AccountReading, cluster_id: ClusterId, default: Default | None, *, is_retired: bool
 ) -> Position:
     """The account's loans to a cluster. Debt that a retired cluster still owes counts as lost."""
@@ -233,7 +233,7 @@ def _debt_worth(loan: LoanPosition) -> int:
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 
 
-def of_borrowing(account: AccountReading) -> Iterator[Position]:
+def value_borrowing(account: AccountReading) -> Iterator[Position]:
     """A position for each loan against the account's shares. Its interest counts as a loss."""
     for loan in account.own_loans:
         borrowed, principal, interest = _flows(loan.history, None)
@@ -242,14 +242,14 @@ def of_borrowing(account: AccountReading) -> Iterator[Position]:
         yield Position(PositionKind.BORROWED, cluster_id, *amounts)
 
 
-def of_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
+def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
     """The loans that an account ever gave against shares, by cluster."""
     lender, claimable = account.owner, {due.loan: due.usd6 for due in account.dues}
     loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
     for cluster_id in sorted({loan.id.cluster_id for loan in loans}):
         own = [loan for loan in loans if loan.id.cluster_id == cluster_id]
         lent, principal, interest = map(
-            sum, zip(*(_flows(one, lender) for one in own), strict=True)
+            sum, zip(*(_flows(loan, lender) for loan in own), strict=True)
         )
         worth = 0
         for loan in (loan for loan in account.lent if loan.history.id.cluster_id == cluster_id):
@@ -259,7 +259,7 @@ def of_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Positio
             interest += due_interest
             principal += due - due_interest
             worth += _debt_worth(loan) - due
-        is_known = not any(entry.event.name == "Assigned" for one in own for entry in one.entries)
+        is_known = not any(entry.event.name == "Assigned" for loan in own for entry in loan.entries)
         position = Position(
             PositionKind.LENT, ClusterId(cluster_id), lent, principal, interest, worth, worth
         )

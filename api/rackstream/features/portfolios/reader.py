@@ -193,7 +193,9 @@ class PortfolioReader:
                 Order(cluster_id, False, units[cluster_id]).fill(bids),
             )
             auction_usd6 = await self._auction_price_down(reading, cluster_id)
-            return positions.of_shares(account, cluster_id, profile.book_usd6, takes, auction_usd6)
+            return positions.value_shares(
+                account, cluster_id, profile.book_usd6, takes, auction_usd6
+            )
 
         held = {*units, *(row.reading.cluster_id for row in account.subscriptions)}
         held |= {entry.cluster_id for entry in account.entries if entry.kind is EntryKind.SALE}
@@ -201,9 +203,9 @@ class PortfolioReader:
         for cluster in (await reading.by_id(loan.cluster_id for loan in account.loans)).values():
             is_retired = cluster.registered.status is ClusterStatus.RETIRED
             default = None if is_retired else await self._default(reading, cluster.id)
-            found.append(positions.of_loans(account, cluster.id, default, is_retired=is_retired))
+            found.append(positions.value_loans(account, cluster.id, default, is_retired=is_retired))
         book = await self.accounts.share_loans.book(block)
-        found += [*positions.of_borrowing(account), *positions.of_lending(account, book)]
+        found += [*positions.value_borrowing(account), *positions.value_lending(account, book)]
         return sorted(found, key=lambda position: position.cluster_id)
 
     async def protections(

@@ -87,7 +87,7 @@ async def get_purchase_page(
         owner=owner,
         fields=fields,
         proposal=proposal,
-        notices=await site.notices.of_clusters(reading, [cluster.id for cluster in planned]),
+        notices=await site.notices.read_many(reading, [cluster.id for cluster in planned]),
         problem=problem,
     )
 

@@ -98,7 +98,7 @@ async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailm
         raise OutOfRange("the number of GPUs", planned.gpus, 0, spec.gpu_count)
     kwh = kwh_with_cooling(planned.gpus * len(planned.epochs) * spec.gpu_max_power_watts, spec)
     book = await LeaseReader(platform).book()
-    leases = sorted(book.of_cluster(cluster_id), key=lambda lease: -lease.price_usd6_per_gpu_hour)
+    leases = sorted(book.leases_in(cluster_id), key=lambda lease: -lease.price_usd6_per_gpu_hour)
     refunds = 0
     for epoch in planned.epochs:
         left = planned.gpus

@@ -95,7 +95,7 @@ async def loans_page(request: Request, cluster_id: str) -> Response:
         reading=reading,
         cluster=cluster,
         offers=offers,
-        notices=await site.notices.of_clusters(reading, [known]),
+        notices=await site.notices.read_many(reading, [known]),
         loans=await cache.positions(block, loans[:ROWS]),
         loan_count=len(loans),
         value=value,

@@ -51,7 +51,7 @@ class ShareLoanTasks(TaskFinder):
             return []
         book = await self._reader.book(block.number)
         found = await map_concurrently(
-            lambda loan: self._of_loan(contract, loan, block), book.loans.values(), _PARALLEL
+            lambda loan: self._due_steps(contract, loan, block), book.loans.values(), _PARALLEL
         )
         steps = {purpose: step for of_loan in found for purpose, step in of_loan.items()}
         for lender, owed_usd6 in book.owed_usd6.items():
@@ -61,7 +61,7 @@ class ShareLoanTasks(TaskFinder):
         self._warn_of_calls(book)
         return [Task(purpose, step, can_wait=True) for purpose, step in steps.items()]
 
-    async def _of_loan(
+    async def _due_steps(
         self, contract: ShareLoans, loan: LoanHistory, block: Block
     ) -> dict[str, Step]:
         """The steps that are due, by purpose."""

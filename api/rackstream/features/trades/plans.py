@@ -204,7 +204,7 @@ class TradePlanner:
         all can still be made, and are sales of one cluster or purchases."""
         book, now = await self._book(), await self._platform.now()
         posted = [book.offers[key] for key in units if key in book.offers]
-        found = await self._offers.covered([one for one in posted if one.is_open(now)], NEXT_BLOCK)
+        found = await self._offers.covered([row for row in posted if row.is_open(now)], NEXT_BLOCK)
         takes = [Take(offer, units[offer.id]) for offer in found]
         sides = {take.offer.terms.is_sale or -take.offer.terms.cluster_id for take in takes}
         covered = [take for take in takes if 0 < take.units <= take.offer.covered]
@@ -247,7 +247,7 @@ class TradePlanner:
         ]
         if not recent:
             return None
-        units, usd6 = sum(one.shares for one in recent), sum(one.amount_usd6 for one in recent)
+        units, usd6 = sum(deal.shares for deal in recent), sum(deal.amount_usd6 for deal in recent)
         return (
             f"You have already {'bought' if order.is_purchase else 'sold'} {share_count(units)} of"
             f" this cluster for {cents(usd6)} since {utc(recent[0].time)}."

@@ -125,9 +125,9 @@ class DecisionReader:
         self, call: VehicleCall, kind: CallKind | None, debts: Mapping[Address, int]
     ) -> str:
         if spec := call.arguments("ClusterRegistry", "scheduleSpec"):
-            return await self._of_spec(cluster_spec(spec[2]))
+            return await self._spec_effect(cluster_spec(spec[2]))
         if sale := call.arguments("Vehicle", "windUp"):
-            division = await self._of_sale(sale[1])
+            division = await self._sale_effect(sale[1])
             if (governance := await governance_of(self.vehicle)) is None:
                 return division
             floor = await governance.auction.floor_usd6(block=self.block.number)
@@ -135,7 +135,7 @@ class DecisionReader:
             return f"{_AUCTION}{limit} {division}"
         if loan := call.arguments("Facility", "open"):
             principal, rate_bps, _, _, payee, _ = loan[0]
-            return await self._of_loan(principal, rate_bps, payee, debts)
+            return await self._loan_effect(principal, rate_bps, payee, debts)
         if delay := call.arguments("Offering", "postpone"):
             terms = await self._offering.terms_of(self.cluster_id, block=self.block.number)
             return (
@@ -145,7 +145,7 @@ class DecisionReader:
         if call.arguments("Offering", "changePayee"):
             return f"{await self._escrow()} in escrow is paid to another supplier."
         if kind in (CallKind.DISMISS_OPERATOR, CallKind.APPOINT_OPERATOR):
-            return await self._of_operator()
+            return await self._operator_effect()
         if draw := call.arguments("Waterfall", "drawReserve"):
             each = await self._per_share(draw[1])
             return f"Income refills the reserve before holders get it: {each}."
@@ -155,7 +155,7 @@ class DecisionReader:
             return f"{_NO_CHANGE} The investor loses its vote."
         return _NO_CHANGE
 
-    async def _of_spec(self, new: ClusterSpec) -> str:
+    async def _spec_effect(self, new: ClusterSpec) -> str:
         old = await self._spec()
         before, after = _max_yearly_cost_up(old), _max_yearly_cost_up(new)
         text = f"The running cost stays at most {dollars(after)} a year."
@@ -173,7 +173,7 @@ class DecisionReader:
             text += f" The reserve takes {reserves[0]}, instead of {reserves[1]}."
         return text
 
-    async def _of_sale(self, price_usd6: int) -> str:
+    async def _sale_effect(self, price_usd6: int) -> str:
         parts = await divide_price(
             self.platform, self.vehicle, self.cluster_id, price_usd6, self.block.number
         )
@@ -183,7 +183,7 @@ class DecisionReader:
             f" {await self._per_share(parts.holders_usd6)}. Their income then ends."
         )
 
-    async def _of_loan(
+    async def _loan_effect(
         self, principal_usd6: int, rate_bps: int, payee: Address, debts: Mapping[Address, int]
     ) -> str:
         if payee not in debts:
@@ -202,7 +202,7 @@ class DecisionReader:
             f" {'more' if after > before else 'less'}."
         )
 
-    async def _of_operator(self) -> str:
+    async def _operator_effect(self) -> str:
         waterfall, at = self.platform.waterfall, self.block.number
         unpaid = (await waterfall.read("state", self.cluster_id, block=at)).operatorShortfall
         text = (

@@ -131,7 +131,7 @@ class Votes:
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
         """The objections that no open proposal asks for yet. Only release 0.4.0 needs any."""
-        decisions = [each for one in self.proposals if one.is_open for each in one.decisions]
+        decisions = [each for vote in self.proposals if vote.is_open for each in vote.decisions]
         proposed = {each.call.id for each in decisions if each.call and each.objects}
         for call in self.calls:
             if call.keeps_promises or call.id in proposed:

@@ -33,11 +33,11 @@ class VoteTasks(TaskFinder):
 
     async def search(self, block: Block) -> list[Task]:
         warnings: list[str] = []
-        tasks = await for_each_offering(self.context, partial(self._of_cluster, block, warnings))
+        tasks = await for_each_offering(self.context, partial(self._find_due, block, warnings))
         self.warn("holders have to decide", warnings)
         return tasks
 
-    async def _of_cluster(
+    async def _find_due(
         self, block: Block, warnings: list[str], cluster_id: ClusterId, vehicle: Vehicle
     ) -> list[Task]:
         votes = await self._votes.votes(cluster_id, block)

@@ -65,7 +65,7 @@ class LeaseMonitor:
         for cluster_id, gpu_count in self._gpu_counts.items():
             leased: set[GpuId] = set()
             for epoch in {epoch_at(now), epoch_at(now + DRAIN_SECONDS)}:
-                leased.update(*assign_gpus(self._book.of_cluster(cluster_id), epoch).values())
+                leased.update(*assign_gpus(self._book.leases_in(cluster_id), epoch).values())
             servers = self._fleet.servers(cluster_id)
             for server in servers:
                 is_leased = len(leased) >= gpu_count or not leased.isdisjoint(server.gpu_ids)

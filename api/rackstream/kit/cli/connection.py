@@ -159,7 +159,7 @@ async def open_platform(
     try:
         await client.connect()
         # A node that lags would report a newly deployed contract as missing.
-        created = max((one.block for one in deployment.released.values()), default=0)
+        created = max((contract.block for contract in deployment.released.values()), default=0)
         if client.is_public and abs(client.newest - created) <= MAX_LAG.min_blocks:
             client.expect(created)
         if check != "none":

@@ -32,7 +32,7 @@ class AtBlock(Protocol):
 class Notices(Protocol):
     """The interface of `features/notices`, for features that may not import it."""
 
-    async def of_clusters(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
+    async def read_many(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
         """The notices of each cluster, for the macros of `notice_macros.html`."""
 
     async def protections(self, reading: Any, cluster_id: int, party: Party) -> Sequence[object]:

@@ -141,7 +141,7 @@ class LeaseStatements:
         part = await self.queries.part_of(counted)
         if part is None:
             return None
-        leases = list(book.of_cluster(cluster_id))
+        leases = list(book.leases_in(cluster_id))
         placed = frozenset[GpuId]().union(*assign_gpus(leases, epoch).values())
         try:
             available_ms = await self.evidence(epoch).available_ms(epoch, part, placed)

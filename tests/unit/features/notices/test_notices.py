@@ -11,7 +11,7 @@ from ape import chain
 
 from rackstream.chain.roles import DISPUTES_ROLE, TRUSTEE, over
 from rackstream.features.notices.feeds import Feed
-from rackstream.features.notices.notice import Action, Kind, Notice, Weight
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
 from tests.support.borrowing import offer_and_borrow
 from tests.support.enforcement import ALL, attest_replacement
 from tests.support.oracle import Figures, ReporterGroup, reporter_keys
@@ -258,7 +258,9 @@ def test_notices__figures_are_disputed__last_until_the_ruling(
 
 def test_calendar__loan_becomes_late__rings_long_before_its_default():
     now, action = 1_800_000_000, Action("See", "/x", "")
-    notice = Notice(Kind.LATE_LOAN, Weight.WARNING, 1, "", action, now + 59 * DAY, now - DAY)
+    notice = Notice(
+        Kind.LATE_LOAN, WARNING, 1, "", action, deadline=now + 59 * DAY, since=now - DAY
+    )
 
     written = Feed(uuid4(), "Mine", "http://pages", "/", now, [notice]).calendar()
 
@@ -268,7 +270,7 @@ def test_calendar__loan_becomes_late__rings_long_before_its_default():
 
 def test_calendar__long_text_with_separators__is_folded_and_read_back():
     text = "Holders’ € a,b;c\\d " * 20
-    notice = Notice(Kind.VOTE, Weight.INFO, 1, text, Action("Vote", "/x", ""))
+    notice = Notice(Kind.VOTE, INFO, 1, text, Action("Vote", "/x", ""))
 
     written = Feed(uuid4(), "Mine", "http://pages", "/", 1_800_000_000, [notice]).calendar()
 
@@ -281,7 +283,7 @@ def test_calendar__long_text_with_separators__is_folded_and_read_back():
 def test_calendar__a_deadline_moves_or_passes__the_event_gets_a_higher_sequence():
     feed_id, now, events = uuid4(), 1_800_000_000, []
     for deadline in (now - 1_200, now - 600, None):
-        notice = Notice(Kind.AUCTION, Weight.ALERT, 1, "", Action("Bid", "/x", ""), deadline)
+        notice = Notice(Kind.AUCTION, ALERT, 1, "", Action("Bid", "/x", ""), deadline=deadline)
         written = Feed(feed_id, "Mine", "http://pages", "/", now, [notice]).calendar()
         events += icalendar.Calendar.from_ical(written).walk("VEVENT")
 
@@ -293,7 +295,7 @@ def test_atom__days_pass__an_entry_is_updated_only_if_it_has_changed():
     feed_id = uuid4()
 
     def updated(day, text):
-        notice = Notice(Kind.SUSPENDED, Weight.WARNING, 1, text, Action("See", "/x", ""))
+        notice = Notice(Kind.SUSPENDED, WARNING, 1, text, Action("See", "/x", ""))
         feed = Feed(feed_id, "Mine", "http://pages", "/", 1_800_000_000 + day * DAY, [notice])
         return re.findall(rb"<updated>(.*?)<", feed.atom())[1]
 

@@ -61,17 +61,17 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     ],
 )
 def test_of_gpus__only_real_lasting_proof__passes(assurance, standing):
-    assert protections.of_gpus(assurance).standing == standing
+    assert protections.assess_gpus(assurance).standing == standing
 
 
 def test_of_outage__newest_hours_are_down__says_since_when_until_they_recover():
     def hours(*available):
         return {n: ClusterFigures(1, 0, 1_000, part, 0, 0) for n, part in enumerate(available)}
 
-    (notice,) = messages.of_outage(1, hours(0, 1_000, 112, 0))
+    (notice,) = messages.warn_outage(1, hours(0, 1_000, 112, 0))
 
     assert "available 5.6 % of the measured time since 1970-01-01 02:00 UTC" in notice.text
-    assert not list(messages.of_outage(1, hours(0, 0, 500)))
+    assert not list(messages.warn_outage(1, hours(0, 0, 500)))
 
 
 def test_notices__operator_is_dismissed__say_so(owned, life, terminal, operator, issuer):

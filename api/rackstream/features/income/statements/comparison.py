@@ -86,7 +86,7 @@ def compare(
     for line in lines:
         reference = result.renamed.get(line.reference, line.reference)
         whole = of(line.whole).usd6 if line.whole else 0
-        paid = whole + sum(of(one).usd6 for one in (reference, *line.parts))
+        paid = whole + sum(of(ref).usd6 for ref in (reference, *line.parts))
         paid_days = of(reference).days or line.days
         may_be_new = reference != line.reference and paid_days != line.days
         result.paid_usd6 += min(paid, line.usd6)
@@ -123,7 +123,7 @@ def _renamed(
     for line in lines:
         if line.reference in new or line_id(line.reference) in payments:
             continue
-        for alias in (text for one in (line.reference, *line.aliases) for text in _spellings(one)):
+        for alias in (text for ref in (line.reference, *line.aliases) for text in _spellings(ref)):
             paid = payments.get(line_id(alias))
             if paid is None or alias in own or _was_paid_too_early(line, paid):
                 continue

@@ -225,18 +225,18 @@ FORMATS: Final = (
 
 def required_columns() -> list[Column]:
     """The date, amount and reference columns with the names of all formats, to find a header."""
-    columns = zip(*(one.columns[: len(REQUIRED)] for one in (ANY_TABLE, *FORMATS)), strict=True)
+    columns = zip(*(form.columns[: len(REQUIRED)] for form in (ANY_TABLE, *FORMATS)), strict=True)
     return [
-        replace(same[0], names=tuple(dict.fromkeys(name for one in same for name in one.names)))
+        replace(same[0], names=tuple(dict.fromkeys(name for col in same for name in col.names)))
         for same in columns
     ]
 
 
 def format_of(header: Sequence[str]) -> Format:
     names = {name_and_unit(name)[0] for name in header}
-    for one in FORMATS:
-        if names.issuperset(name_and_unit(mark)[0] for mark in one.marks.split("|")):
-            return one
+    for form in FORMATS:
+        if names.issuperset(name_and_unit(mark)[0] for mark in form.marks.split("|")):
+            return form
     return ANY_TABLE
 
 

@@ -95,7 +95,7 @@ class LeaseBook:
             )
         return found[0]
 
-    def of_cluster(self, cluster_id: ClusterId) -> list[GpuLease]:
+    def leases_in(self, cluster_id: ClusterId) -> list[GpuLease]:
         return [lease for lease in self.leases.values() if lease.cluster_id == cluster_id]
 
     def unsettled(self) -> list[GpuLease]:
@@ -122,7 +122,7 @@ class LeaseBook:
 
     def due_usd6(self, cluster_id: ClusterId) -> int:
         """The rent that a cluster has earned and its waterfall has not received yet."""
-        earned = sum(lease.earned_usd6 for lease in self.of_cluster(cluster_id))
+        earned = sum(lease.earned_usd6 for lease in self.leases_in(cluster_id))
         return earned - self.passed_usd6.get(cluster_id, 0)
 
     def after(self, events: Iterable[DecodedEvent]) -> LeaseBook:

@@ -115,17 +115,17 @@ class ShareLoanCache:
     async def lending(self, block: Block, after: int, limit: int) -> list[ClusterLending]:
         """The first `limit` clusters above `after` with open offers or loans, by id."""
         book = await self.book(block)
-        offered = (one for one in book.standing.names() if any(book.open_offers(block.time, one)))
+        offered = (id_ for id_ in book.standing.names() if any(book.open_offers(block.time, id_)))
 
         async def summary(cluster_id: int) -> ClusterLending:
             offers = await self.offers_in(block, cluster_id)
-            public = [one for one in offers if one.offer.terms.reserved_for is None]
-            depths = zip(public, accumulate(one.covered_usd6 for one in public), strict=True)
-            rates = (one.offer.terms.rate_bps for one, depth in depths if depth >= REAL_USD6)
+            public = [row for row in offers if row.offer.terms.reserved_for is None]
+            depths = zip(public, accumulate(row.covered_usd6 for row in public), strict=True)
+            rates = (row.offer.terms.rate_bps for row, depth in depths if depth >= REAL_USD6)
             loans = len(book.running.of(cluster_id))
             return ClusterLending(ClusterId(cluster_id), len(offers), loans, next(rates, None))
 
-        clusters = sorted(one for one in {*offered, *book.running.names()} if one > after)[:limit]
+        clusters = sorted(id_ for id_ in {*offered, *book.running.names()} if id_ > after)[:limit]
         return await map_concurrently(summary, clusters, _PARALLEL)
 
     async def unsettled_in_time(self, block: Block, owner: Address) -> list[LoanPosition] | None:

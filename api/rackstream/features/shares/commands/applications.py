@@ -95,8 +95,8 @@ def _ask(
     if answer.is_error:
         raise click.ClickException(str(content.get("detail", answer.status_code)))
     lines = [
-        f"{one['code']}  {utc(one['createdAt'])}  {one['wallet']}  {one['state']:8}"
-        f"  {one['investorId'] or 'new wallet'}  {one['reason'] or ''}".rstrip()
-        for one in (content if isinstance(content, list) else [content])
+        f"{item['code']}  {utc(item['createdAt'])}  {item['wallet']}  {item['state']:8}"
+        f"  {item['investorId'] or 'new wallet'}  {item['reason'] or ''}".rstrip()
+        for item in (content if isinstance(content, list) else [content])
     ]
     click.echo(json.dumps(content, indent=2) if is_json else "\n".join(lines) or "No applications.")
