@@ -8,8 +8,6 @@ from rackstream.service.metrics import ServiceMetrics
 
 
 class IndexMetrics(ServiceMetrics):
-    """The metrics of one index, in a registry of their own."""
-
     def __init__(self) -> None:
         super().__init__("rackstream_index")
         self._events = self._counter("rackstream_index_events_total", "Events that were stored.")
@@ -39,7 +37,6 @@ class IndexMetrics(ServiceMetrics):
         self._behind.set_function(behind)
 
     def compared(self, is_equal: bool) -> None:
-        """Count a comparison of an account."""
         self._compared.labels("equal" if is_equal else "different").inc()
 
     def different(self, accounts: int) -> None:

@@ -33,10 +33,8 @@ from rackstream.store.index_reader import (
 from rackstream.types import Address, ClusterId, Digest, Epoch
 
 MAX_PAGE: Final = 1_000
-"""The most entries per page."""
 
 MAX_DAYS: Final = 400
-"""The most days per query."""
 
 _WORD: Final = 32
 _LATEST_EVENTS: Final = 300
@@ -205,7 +203,6 @@ class IndexQueries:
     async def holders(
         self, cluster_id: ClusterId, *, after: HolderPlace | None = None, limit: int = 100
     ) -> HolderPage:
-        """A cluster's holders."""
         _check("limit", limit, MAX_PAGE)
         async with self._snapshot() as index:
             block = (await _position(index)).number if after is None else after.block
@@ -361,14 +358,13 @@ def _complete(found: Position | None) -> IndexedBlock:
 
 
 def _days(position: IndexedBlock, days: int, last: date | None) -> list[date]:
-    """These days, and the one after them."""
+    """The requested days, and the day after them."""
     _check("days", days, MAX_DAYS)
     end = last or day_of(position)
     return [end - timedelta(days=back) for back in range(days - 1, -2, -1)]
 
 
 def day_of(block: IndexedBlock) -> date:
-    """The day on which a block was mined."""
     return datetime.fromtimestamp(block.time, UTC).date()
 
 

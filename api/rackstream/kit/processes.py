@@ -106,7 +106,6 @@ def require_free(what: str, port: int, remedy: str, host: str = "127.0.0.1") -> 
 
 
 def is_listening(port: int, host: str = "127.0.0.1") -> bool:
-    """Whether `port` accepts connections."""
     try:
         with socket.create_connection((host, port), timeout=1):
             return True

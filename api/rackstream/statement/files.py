@@ -75,7 +75,6 @@ _Row = Sequence[object]
 
 
 def earned_rows(statement: IncomeStatement) -> list[_Row]:
-    """The rows under EARNED."""
     return [
         (
             day.day,
@@ -89,7 +88,6 @@ def earned_rows(statement: IncomeStatement) -> list[_Row]:
 
 
 def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
-    """The rows under PAID."""
     return [
         (
             payout.at,
@@ -105,7 +103,6 @@ def paid_rows(payments: Iterable[Payout]) -> list[_Row]:
 
 
 def trade_rows(trades: Iterable[Trade]) -> list[_Row]:
-    """The rows under TRADES."""
     return [
         (
             trade.at,
@@ -211,7 +208,6 @@ def write(statement: IncomeStatement, kind: str, path: Path) -> list[Path]:
 
 
 def write_json(statement: IncomeStatement, file: IO[str]) -> None:
-    """Write the statement as one JSON object."""
     json.dump(to_json(statement), file, indent=2, ensure_ascii=False)
     file.write("\n")
 

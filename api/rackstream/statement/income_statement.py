@@ -191,7 +191,6 @@ class Year:
         return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp())
 
     def contains(self, at: int) -> bool:
-        """Whether a Unix second belongs to the year."""
         return self.time(at).year == self.number
 
     def time(self, at: int) -> datetime:

@@ -71,8 +71,6 @@ class _HolderWallets:
 
 
 class StatementReader(EventReader):
-    """Reads statements on one deployment."""
-
     def __init__(self, platform: Platform) -> None:
         super().__init__(platform.client)
         self._platform = platform

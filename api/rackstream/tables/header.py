@@ -168,7 +168,6 @@ def shown(text: str, length: int = _SHOWN_CHARS) -> str:
 
 
 def bad_cell(column: str, text: str, row: int, rule: str, limit: object = None) -> TableRefused:
-    """The error for a cell that violates a rule."""
     return TableRefused(f"{column} {shown(text)} {rule}", row=row, value=text, limit=limit)
 
 

@@ -92,7 +92,6 @@ class Rows:
         ] + [f"{kind}: {count:,}." for kind, count in self.left_out.items() if count]
 
     def __contains__(self, key: str) -> bool:
-        """Whether the table has the column with this key."""
         return key in self._places
 
     def place(self, key: str) -> Place:

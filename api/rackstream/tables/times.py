@@ -56,7 +56,7 @@ DATE: Final = Column("date", ("date", "day", "datum"), is_required=False)
 
 TIME_OF_DAY: Final = re.compile(r"\d\d?:\d\d")
 TIME_IN_DATE: Final = re.compile(r"[ T]+\d\d?:\d\d.*")
-"""A workbook gives a date the time 00:00."""
+"""Matches the time of day in a date. Workbooks add 00:00 to plain dates."""
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_AS_DAY: Final = 25_569

@@ -30,8 +30,6 @@ _MAX_EPOCHS: Final = 64
 
 
 class Actor(Enum):
-    """The party that can do a task."""
-
     OPERATOR = "You"
     REPORTERS = "Reporters"
     KEEPER = "The keeper, or anybody"

@@ -216,7 +216,6 @@ def _chart_of(income: GrowingAmount) -> str:
 
 @routes.pages.get("/metrics")
 async def get_metrics(request: Request) -> Response:
-    """The index's metrics for Prometheus."""
     index = site_of(request).find(ChainIndex)
     if index is None:
         raise HTTPException(404)

@@ -30,8 +30,6 @@ MAX_WAITING: Final = 8
 
 
 class StatementService:
-    """Makes statements of one deployment's holders."""
-
     def __init__(self, platform: Platform) -> None:
         self._platform = platform
         self._turns = Turns(AT_A_TIME, MAX_WAITING)

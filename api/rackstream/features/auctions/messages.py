@@ -54,7 +54,6 @@ def describe_appraisal(appraisal: Appraisal) -> str:
 
 
 def describe_sale(sale: Sale, now: int) -> Iterator[str]:
-    """A cluster's auction for the terminal."""
     yield describe_stage(sale, now)
     if sale.lot is not None:
         yield f"Terms of sale: SHA-256 {sale.lot.document.hex()}"

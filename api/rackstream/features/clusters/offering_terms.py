@@ -89,7 +89,6 @@ class SaleTerms:
     prospectus: bytes
 
     def as_struct(self) -> dict[str, Any]:
-        """The Solidity struct."""
         return {
             "priceUsd6": self.price_usd6,
             "softCapShares": self.soft_cap,
@@ -108,7 +107,6 @@ class SaleTerms:
         _require("deliverBy", self.deliver_by, earliest, now + MAX_DELIVERY_SECONDS, utc)
 
     def describe(self) -> Iterator[str]:
-        """The terms in plain lines."""
         max_usd6, min_usd6 = self.hard_cap * self.price_usd6, self.soft_cap * self.price_usd6
         yield (
             f"up to {self.hard_cap:,} shares at {price(self.price_usd6)},"
@@ -146,7 +144,6 @@ class CharterTerms:
     excluded_countries: tuple[int, ...]
 
     def as_struct(self) -> dict[str, Any]:
-        """The Solidity struct."""
         return {
             "operator": self.operator,
             "transferAgent": self.transfer_agent,
@@ -164,7 +161,6 @@ class CharterTerms:
         }
 
     def describe(self) -> Iterator[str]:
-        """The terms in plain lines."""
         yield f"acceptance test: {self.test_epochs:,} hours"
         yield f"operator {self.operator}, transfer agent {self.transfer_agent}"
         if self.min_holding:
@@ -220,7 +216,6 @@ class PriorClaims:
     loans: tuple[LoanLimits, ...]
 
     def describe(self) -> Iterator[str]:
-        """The limits in plain lines."""
         yield (
             f"running cost, paid before the holders earn: the trustee alone can raise it to"
             f" {price(self.max_tariff)} a kWh and"
@@ -243,7 +238,6 @@ class OfferingPlan:
     hardware_usd6: int
 
     def describe(self) -> Iterator[str]:
-        """All terms in plain lines."""
         yield from self.sale.describe()
         yield from self.charter.describe()
         charter = self.charter

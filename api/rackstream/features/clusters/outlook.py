@@ -31,7 +31,7 @@ DEFAULT_UTILISATION_BPS: Final = 7_000
 RENT_CHANGES_BPS: Final = (0, -1_000, -2_000)
 STAKE_USD6: Final = 1_000 * UNIT
 LOAN_PAYMENTS: Final = 36
-"""Assumed for a loan that has no table yet."""
+"""The number of payments assumed for a loan that has no schedule yet."""
 
 NO_ADVICE: Final = "This is a calculation, not advice or a promise."
 
@@ -122,7 +122,6 @@ class Outlook:
         return [_case(self.deal, replace(self.assumed, rent_change_bps=bps)) for bps in changes]
 
     def without_outside(self, case: Case) -> Case:
-        """The case without the income from outside."""
         rent_usd6 = case.assumed.rent_usd6 - self.outside_usd6
         return _case(self.deal, replace(case.assumed, rent_usd6=rent_usd6))
 
@@ -170,7 +169,6 @@ class Outlook:
             )
 
     def describe(self) -> list[str]:
-        """The cases and their sources in plain lines."""
         if self.missing:
             return [self.missing]
         heading = f"{self.premise}, {dollars(STAKE_USD6, decimals=0)} would earn:"

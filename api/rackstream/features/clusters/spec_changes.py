@@ -51,7 +51,6 @@ class Change:
 
     @property
     def fields(self) -> list[str]:
-        """The fields that change."""
         return [field for field in SPEC_FIELDS if self.after[field] != self.before[field]]
 
     def is_routine(self, ceilings: Mapping[str, int]) -> bool:

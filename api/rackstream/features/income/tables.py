@@ -164,7 +164,6 @@ def explain_no_hours(page: ClusterPage) -> str:
 
 
 def quality_table(cluster_id: int, hours: Sequence[AuditedHour]) -> Table:
-    """The hours as a table, with totals."""
     shown = table_of(f"Quality of cluster {cluster_id}", "hour from", "epoch")
     numbers(
         shown, "busy", "billable", "busy, not billed", "paid", "by related parties", "related share"

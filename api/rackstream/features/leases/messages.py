@@ -16,7 +16,6 @@ class LeaseRefused(InvalidInput):
 
 
 def hour_text(epoch: int) -> str:
-    """Format the start of an hour."""
     return utc(epoch * EPOCH_SECONDS)
 
 

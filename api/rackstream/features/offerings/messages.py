@@ -83,7 +83,6 @@ class OfferingPage:
 
     @property
     def label(self) -> str:
-        """The state in a word or two."""
         if self.awaits_funding:
             return "Not open yet"
         return {
@@ -138,11 +137,10 @@ class OfferingPage:
 
     @property
     def left_shares(self) -> int:
-        """Shares that can still be subscribed."""
         return self.reading.terms.hard_cap_shares - self.reading.totals.subscribed_shares
 
     def usd6(self, shares: int) -> int:
-        """The price of some shares."""
+        """The price of this number of shares."""
         return shares * self.reading.terms.price_usd6
 
     @property

@@ -85,7 +85,6 @@ class TermSheet:
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 
     def own_lock_up(self, attestation: Attestation) -> str:
-        """The lock-up of one investor."""
         end = self.locked_until.get(_CLASSES[attestation.investor_class - 1])
         lock = (
             f"you cannot sell before {utc(end)}" if end else "you have no lock-up after the start"

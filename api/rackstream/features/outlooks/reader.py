@@ -131,7 +131,6 @@ class OutlookReader:
 async def read_prospects(
     platform: Platform, reading: BlockReader, payers: PayerReader, cluster_id: int
 ) -> Prospects:
-    """Read a cluster's prospects for a command."""
     notices = NoticeReader(platform, payers)
     reader = OutlookReader(notices, TradeCache(platform), notices.leases)
     return await reader.read(reading, cluster_id)

@@ -114,7 +114,6 @@ def describe_outcome(event: DecodedEvent) -> str:
 
 
 def describe_balance(balance: Balance) -> Iterator[str]:
-    """A payer's balance and its session keys, in lines."""
     line = f"{balance.payer}: balance {price(balance.balance_usd6)}"
     if balance.requested_usd6:
         line += (
@@ -138,7 +137,6 @@ def _describe_session(session: Session, *, is_payer: bool) -> str:
 
 
 def describe_model(model: RegisteredModel, royalties: Royalties) -> Iterator[str]:
-    """A model's id, royalty and earnings, in lines."""
     yield f"model {model.name} of {model.owner}, id {to_hex(model.model_id)}"
     yield describe_royalty(model)
     earned, owed = price(royalties.earned_usd6), price(royalties.owed_usd6)

@@ -24,7 +24,7 @@ from rackstream.tables.rows import Rows, is_total
 from rackstream.types import EPOCH_SECONDS
 
 MAX_PRICES: Final = 120_000
-"""More than a year of five-minute intervals."""
+"""The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
 """A limit above wholesale price caps. It shows that the comma in 8,512 ct/kWh is decimal."""
@@ -151,8 +151,6 @@ def read_prices(path: Path, given: PriceFormat) -> PowerPrices:
 
 
 class _Prices:
-    """Collects the prices of a file's tables."""
-
     def __init__(self, given: PriceFormat) -> None:
         self._given = given
         self._count = 0

@@ -68,7 +68,6 @@ def describe_frozen(amount: int) -> str:
 
 
 def describe_order(order: Order) -> str:
-    """An order and its state, in one line."""
     window = f"can be executed from {utc(order.executable_at)} until {utc(order.expires_at)}"
     state = {
         OrderStatus.PROPOSED: f"needs the trustee's confirmation, then {window}",

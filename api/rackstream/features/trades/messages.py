@@ -106,7 +106,7 @@ def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]
 
 
 def describe_order(order: Order, takes: Sequence[Take]) -> str:
-    """The total of an order's trades."""
+    """Describe the total of an order's trades."""
     if not takes:
         return f"No offer to {'sell' if order.is_purchase else 'buy'} fits this order now."
     units, usd6 = units_of(takes), cost_of(takes)
@@ -137,7 +137,7 @@ def _average(units: int, usd6: int) -> str:
 
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:
-    """The total of an order while it is typed."""
+    """Describe the total of an order while the user types it."""
     units, usd6 = units_of(takes), cost_of(takes)
     text = describe_order(order, takes)
     if takes:

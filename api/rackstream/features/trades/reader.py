@@ -348,7 +348,6 @@ class TradeCache:
         return await self.reader.covered(offers, block.number)
 
     async def offers_by(self, block: Block, maker: Address) -> list[CoveredOffer]:
-        """An account's open offers."""
         offers = (await self.book(block)).open_offers(block.time)
         own = [offer for offer in offers if offer.terms.maker == maker]
         return await self.reader.covered(own, block.number)

@@ -68,7 +68,6 @@ def describe_delegation(related: RelatedDelegation) -> str:
 
 
 def describe_proposal(proposal: Proposal) -> Iterator[str]:
-    """A proposal for the terminal."""
     yield f"{short_id(proposal.id)}: {describe_state(proposal)}"
     for decision in proposal.decisions:
         yield from (f"  {line}" for line in decision.lines())

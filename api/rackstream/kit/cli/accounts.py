@@ -44,7 +44,6 @@ def folder() -> Path:
 
 
 def keystores() -> dict[str, Path]:
-    """The keystore files by alias."""
     return {path.stem: path for path in sorted(folder().glob("*.json"))}
 
 

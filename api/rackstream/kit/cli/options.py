@@ -112,14 +112,12 @@ def cluster_argument(function: Function) -> Function:
 
 
 def cluster_option(function: Function) -> Function:
-    """`--cluster`, required."""
     return click.option(
         "--cluster", "cluster_id", type=ID, required=True, help="Id of the cluster."
     )(function)
 
 
 def loan_option(function: Function) -> Function:
-    """`--loan`, for clusters with several loans."""
     return click.option(
         "--loan",
         "rank",
@@ -129,7 +127,6 @@ def loan_option(function: Function) -> Function:
 
 
 def epoch_option(function: Function) -> Function:
-    """`--epoch`, required."""
     return click.option("--epoch", type=ID, required=True, help=EPOCH_HELP)(function)
 
 

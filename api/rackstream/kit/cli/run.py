@@ -283,7 +283,6 @@ class Run(Observer):
             self.mode.output.print(text, markup=False, highlight=False, soft_wrap=True)
 
     def print_json(self, needs: Needs) -> None:
-        """Print the document of `--json`."""
         document = self.document
         if needs.signer is not None:
             document = {

@@ -16,7 +16,6 @@ from pydantic import BaseModel
 from rackstream.types import UINT32_MAX
 
 MAX_PAGE: Final = 100
-"""The most entries per page."""
 
 ClusterIdPath = Annotated[
     int,

@@ -31,7 +31,7 @@ def _without_units(text: str, *units: str) -> str:
 
 
 def parse_dollars(text: str, field: str) -> int:
-    """Dollars as millionths."""
+    """Parse dollars into 10⁻⁶ dollars."""
     return parse_amount(bare_number(text), field)
 
 
@@ -41,7 +41,7 @@ def parse_price(text: str, field: str) -> int:
 
 
 def parse_shares(text: str, field: str) -> int:
-    """Shares as millionths."""
+    """Parse shares into 10⁻⁶ shares."""
     return parse_quantity(bare_number(text, "share"), field)
 
 

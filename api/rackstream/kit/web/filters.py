@@ -18,12 +18,12 @@ _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
 
 
 def rate(usd6_a_second: Fraction) -> str:
-    """Dollars a second; with more decimals if it is below $0.0001."""
+    """Format dollars per second, with more decimals below $0.0001."""
     return fine_dollars(usd6_a_second, 6 if usd6_a_second >= 100 else 9)
 
 
 def money(usd6: int) -> str:
-    """Dollars and cents; all decimals of an amount below a cent."""
+    """Format dollars and cents, or all decimals of an amount below a cent."""
     return price(usd6) if abs(usd6) < 10_000 else formatting.dollars(usd6)
 
 
@@ -39,12 +39,12 @@ def span(seconds: int) -> str:
 
 
 def mills(tenths_of_a_cent: int) -> str:
-    """Tenths of a cent, such as 62.7¢."""
+    """Format tenths of a cent, such as 62.7¢."""
     return f"{tenths_of_a_cent // 10}.{tenths_of_a_cent % 10}¢"
 
 
 def hours(seconds: int) -> str:
-    """Seconds as hours with a decimal, rounded down."""
+    """Format seconds as hours with one decimal, rounded down."""
     tenths = seconds * 10 // EPOCH_SECONDS
     return f"{tenths // 10:,}.{tenths % 10}"
 
@@ -81,7 +81,7 @@ def clock_with_seconds(second: int) -> str:
 
 
 def moment(second: int, now: int) -> str:
-    """The time of day, and the day unless it is today."""
+    """Format the time of day, with the date unless it is today."""
     days = second // SECONDS_A_DAY - now // SECONDS_A_DAY
     named = {0: "", 1: " tomorrow", -1: " yesterday"}.get(days)
     return clock(second) + (f" on {day(second)}" if named is None else named)
@@ -142,4 +142,3 @@ FILTERS = {
     "moment": moment,
     "rates": rates,
 }
-"""The templates' filters."""

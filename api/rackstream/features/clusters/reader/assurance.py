@@ -35,7 +35,6 @@ class Assurance:
 
     @property
     def label(self) -> str:
-        """A short label for lists."""
         name = "attestation promised" if self.level is Level.PROMISED else self.level.value
         ending = f" until {utc(self.ends_at)}" if self.ends_at else ""
         return f"{name}{ending}{' (simulated)' if self.is_simulated else ''}"
@@ -78,7 +77,7 @@ async def read_assurance(
 
 
 async def assurance_term(platform: Platform, cluster_id: int) -> str:
-    """The level, as a line of a plan's terms."""
+    """Describe a cluster's assurance as a line of a plan's terms."""
     block = await platform.client.block()
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(block.time))
     return f"GPUs: {await read_assurance(platform, cluster_id, spec.gpu_model, block)}"

@@ -221,7 +221,6 @@ async def _why_nothing(owner: Address, shares: Iterable[ClusterShare]) -> str:
 
 
 async def all_shares(platform: Platform) -> dict[ClusterId, ClusterShare]:
-    """The shares of all clusters that have one."""
     registry = platform.registry
     ids = [ClusterId(number + 1) for number in range(await registry.cluster_count())]
     clusters = await map_concurrently(registry.cluster, ids, _PARALLEL_CALLS)

@@ -35,7 +35,7 @@ _NEGATIVE: Final = re.compile(r"[-−(] ?([\d.].*?)\)?|([\d.,]+)-")
 _TOTAL: Final = re.compile(r"((sub|grand) ?)?totals?( .*)?|(summe|gesamt)( .*)?")
 _BALANCE: Final = re.compile(r"(opening|closing|beginning|ending) balance|balance \w+ forward")
 _WORD_CHARS: Final = 60
-"""Longer cells are free text."""
+"""Cells with more characters than this are treated as free text."""
 
 
 @dataclass

@@ -239,7 +239,7 @@ class TableReader:
     def _income(
         self, income: Sequence[Entry], amounts: Mapping[int, int], today: int
     ) -> list[Line]:
-        """One line for each reference."""
+        """Turn the rows of income into lines, one for each reference."""
         left_out, periods = self.summary.left_out, self._periods(income, today)
         parts = {key: self._amounts(key, income) for key in ("paid", "open", "tax", *_DEDUCTIONS)}
         lines: dict[str, Line] = {}

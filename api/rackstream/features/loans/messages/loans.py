@@ -113,7 +113,6 @@ def describe_agent(loan: LoanReading) -> str:
 
 
 def describe_change(change: Change) -> str:
-    """A scheduled specification, in one line."""
     start, *fields = change.describe()
     return f"{start} {'; '.join(field.strip() for field in fields)}"
 
@@ -154,7 +153,6 @@ def in_full(loan: LoanReading) -> DebtService:
 
 
 def describe_status(loan: LoanReading) -> str:
-    """A loan's state in a few words."""
     if not loan.state.terms.lend_until:
         return "not open"
     if loan.is_in_default:

@@ -152,7 +152,6 @@ class OfferingReader:
         return await read_loan_limits(Vehicle(self._platform.client, vehicle))
 
     async def term_sheet(self, offering: OfferingReading, block: Block) -> TermSheet:
-        """All terms of an offering."""
         platform, at = self._platform, block.number
         registry, identities = platform.registry, platform.identity
         constituted, cluster, (spec, _), loans, available_only = await asyncio.gather(
@@ -279,7 +278,6 @@ class OfferingCache:
     async def offerings(
         self, reading: BlockReader, clusters: Sequence[ClusterId]
     ) -> list[OfferingReading]:
-        """The offerings of these clusters."""
         found = await map_concurrently(partial(self.offering, reading), clusters, _PARALLEL)
         return [offering for offering in found if offering is not None]
 

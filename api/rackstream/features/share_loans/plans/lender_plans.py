@@ -24,8 +24,6 @@ from rackstream.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, Clu
 
 @dataclass(frozen=True, slots=True)
 class LoanOfferDraft:
-    """An offer as its maker asks for it."""
-
     cluster_id: int
     amount_usd6: int
     limit_usd6_per_share: int
