@@ -10,9 +10,9 @@ from rackstream.cli.root import rackstream
 
 
 def main(arguments: Sequence[str] | None = None) -> int | str | None:
-    """Run the named command; its exit status."""
+    """Run the named command, and return its exit status."""
     if arguments is None:
-        # With the default threshold, collections take a fifth of a short command's time.
+        # With the default threshold, garbage collection takes a fifth of a short command's time.
         gc.set_threshold(20_000)
     words = list(sys.argv[1:] if arguments is None else arguments)
     try:

@@ -43,7 +43,7 @@ _HINTS: Final = {
 """Usual causes of a syntax error, as they appear outside strings."""
 
 OnMistake = Callable[[InvalidInput], None]
-"""Gets each duplicate or unknown key. A command refuses the file; a service warns and starts."""
+"""Called for each duplicate or unknown key. Commands refuse the file; services only warn."""
 
 
 _Value = TypeVar("_Value")
@@ -194,9 +194,8 @@ def _parse(
 
 
 def _is_too_deep(structure: str) -> bool:
-    """Checked before parsing. Ethereum's libraries raise the recursion limit so far that `json` can
-    overflow the stack, and `tomllib` needs quadratic memory for the parts of a dotted key.
-    """
+    """Check the nesting before parsing. Ethereum's libraries raise the recursion limit so far that
+    `json` can overflow the stack, and `tomllib` needs quadratic memory for a dotted key."""
     depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
     return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
 

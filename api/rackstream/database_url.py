@@ -13,7 +13,7 @@ _UNESCAPED: Final = (
     "special characters in the password of a database must be percent-encoded, for example ? as %3F"
 )
 
-# Settings of other clients, such as Prisma, for themselves.
+# Parameters that only other clients, such as Prisma, understand.
 _IGNORED: Final = frozenset({"pgbouncer", "connection_limit", "pool_timeout"})
 
 # The parameters of PostgreSQL's client library that a URL can have after its path.
@@ -60,14 +60,15 @@ _KNOWN: Final = frozenset(
 
 
 def parse_database_url(text: str) -> str:
-    """The URL for SQLAlchemy; one that has its scheme stays as it is. Raises ValueError, whose
-    message contains no part of the URL that can be secret.
+    """Convert a URL for SQLAlchemy, unless it already has SQLAlchemy's scheme.
+
+    Raises ValueError, whose message contains no part of the URL that can be secret.
     """
     scheme, separator, rest = text.partition("://")
     if scheme not in _SCHEMES or not separator:
         raise ValueError("the URL of a database must start with postgresql:// or postgres://")
     address, _, query = rest.partition("?")
-    # An unescaped ? in the password: neither what is before it nor after it can be quoted.
+    # The password has an unescaped ?, so the error must not quote any part of the URL.
     is_password_cut = "@" in query and "@" not in address
     try:
         _ = urlsplit(text).port

@@ -176,13 +176,14 @@ class BadSignature(NotAuthorised):
 
 
 class BadApiKey(NotAuthorised):
-    """The message describes the error; neither it nor an attribute contains the key."""
+    """An API key is invalid. Neither the message nor an attribute contains the key."""
 
     code = "bad-api-key"
 
 
 class SpendLimitReached(NotAuthorised):
-    """Amounts are in 10⁻⁶ dollars. The client signed no voucher for the rejected request."""
+    """The client refused to pay above its limit, and signed no voucher. Amounts are 10⁻⁶
+    dollars."""
 
     code = "spend-limit-reached"
 
@@ -213,7 +214,7 @@ class WrongAgent(NotAuthorised):
 
 
 class PaymentRefused(RackstreamError):
-    """`reason` is an error code of x402."""
+    """A payment is invalid. `reason` is an error code of x402."""
 
     code = "payment-refused"
 
@@ -285,7 +286,8 @@ class Conflict(RackstreamError):
 
 
 class ProposalRefused(Conflict):
-    """`reason` is a code for programs; `is_passing` means that a retry may succeed soon."""
+    """A proposal was not signed. `reason` is a code; `is_passing` means that a retry may
+    succeed."""
 
     code = "proposal-refused"
 
@@ -310,7 +312,7 @@ class ConfigurationError(RackstreamError):
 
 
 class KeyRefused(ConfigurationError):
-    """The message names the account and the reason; no attribute contains the key."""
+    """A key cannot be used. The message names the account and the reason, never the key."""
 
     code = "key-refused"
 
@@ -387,7 +389,7 @@ class ContractReverted(ChainError):
 
 
 class NodeRefused(ChainError):
-    """`error_code` is the JSON-RPC error code."""
+    """A node returned an error. `error_code` is its JSON-RPC code."""
 
     code = "node-refused"
 
@@ -415,7 +417,7 @@ class Unavailable(RackstreamError):
 
 
 class ChainUnavailable(Unavailable):
-    """Contains only the node's host: the path of a provider's URL is often an access key."""
+    """A node does not answer. The message has only its host: the URL's path is often a secret."""
 
     code = "chain-unavailable"
 
@@ -445,7 +447,7 @@ class ChainStuck(Unavailable):
 
 
 class EventsUnavailable(Unavailable):
-    """Usually the node has deleted the events of old blocks."""
+    """A node cannot return some events, usually because it has deleted old ones."""
 
     code = "events-unavailable"
 
@@ -487,7 +489,7 @@ class ChainTimeout(Unavailable):
 
 
 class StoreUnavailable(Unavailable):
-    """Omits the texts that PostgreSQL's client quotes from the URL, except the host."""
+    """The database does not answer. The message quotes nothing from its URL but the host."""
 
     code = "store-unavailable"
 
@@ -516,7 +518,7 @@ class Busy(Unavailable):
 
 
 class Overloaded(Unavailable):
-    """The service takes no more of something now. The client keeps it and tries again."""
+    """The service is at a limit. The client should keep its data and try again."""
 
     code = "overloaded"
 
@@ -527,7 +529,7 @@ class Overloaded(Unavailable):
 
 
 class RateLimited(RackstreamError):
-    """`seconds` is the time to wait before the next request."""
+    """The client sent too many requests, and must wait for `seconds`."""
 
     code = "rate-limited"
 

@@ -53,9 +53,9 @@ def cents(usd6: int) -> str:
 
 
 def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
-    """The amounts in whole cents, as 10⁻⁶ dollars, so that they add up to their total rounded down.
+    """Round amounts to whole cents so that they add up to their total, rounded down.
 
-    Each is less than a cent from its exact amount: the sums so far are rounded, not the amounts.
+    The running sums are rounded, so each result is less than a cent from its exact amount.
     """
     cent = UNIT // 100
     sums = [one // cent * cent for one in accumulate(amounts_usd6, initial=0)]

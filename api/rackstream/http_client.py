@@ -26,7 +26,7 @@ _MAX_HEAD_BYTES: Final = 256 * 1024
 # Reading stops while this much of a body waits for its reader.
 _MAX_UNREAD_BYTES: Final = 256 * 1024
 
-# Until a host's next address is tried too, as RFC 8305 recommends.
+# The delay before a host's next address is tried too, as RFC 8305 recommends.
 _STAGGER_SECONDS: Final = 0.25
 
 _MAX_COOKIES: Final = 16
@@ -123,7 +123,7 @@ class _Connection(asyncio.Protocol):
 
     def send(self, request: bytes) -> Response:
         self._response, self._head_bytes = Response(self), 0
-        # Written in the next turn of the loop: requests in a row wake the server only once.
+        # Write in the loop's next turn, so that consecutive requests wake the server only once.
         asyncio.get_running_loop().call_soon(self._write, request, self._response)
         return self._response
 
@@ -250,7 +250,7 @@ class Origin:
             raise NotConnected from None
         self.prefix = _target(parts.path + (f"?{parts.query}" if parts.query else ""))
         self.headers = {b"host": authority, b"accept-encoding": b"identity"}
-        """The headers that the URL asks for."""
+        """The headers that follow from the URL."""
         self.headers |= login_header(b"authorization", parts)
         self._tunnel_through = proxy if upgrades or self._server.is_tls else None
         if proxy is not None and self._tunnel_through is None:
@@ -338,7 +338,7 @@ class ConnectionPool:
         self.origin = origin
         self._idle_seconds = idle_seconds
         self._open: set[_Connection] = set()
-        # Since when each is idle; the newest last.
+        # The idle connections with the time since when they are idle, newest last.
         self._idle: dict[_Connection, float] = {}
         self._cookies: dict[bytes, bytes] = {}
 

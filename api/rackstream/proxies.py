@@ -23,7 +23,7 @@ def proxy_for(url: SplitResult) -> SplitResult | None:
 
 
 def proxy_url_for(url: str) -> str | None:
-    """For httpx's transports, which do not read the environment themselves."""
+    """The proxy's URL for httpx's transports, which do not read the environment themselves."""
     proxy = proxy_for(urlsplit(url))
     return proxy.geturl() if proxy else None
 

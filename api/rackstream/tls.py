@@ -10,5 +10,5 @@ import httpx
 
 @cache
 def tls_context() -> ssl.SSLContext:
-    """Pass it as `verify`. Otherwise each client reads all root certificates, in 40 ms or more."""
+    """A shared context for `verify`. A new one reads all root certificates, in 40 ms or more."""
     return httpx.create_ssl_context()

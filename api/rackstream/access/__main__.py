@@ -80,7 +80,7 @@ async def _run_until_signal(settings: AccessSettings, deployment: Deployment) ->
             try:
                 await watch.look(clock.now())
             except (Unavailable, OSError) as error:
-                # A lessee who has filled the disk must still be shut out later.
+                # Keep running: a lessee who has filled the disk must still be locked out later.
                 _log.error("step failed", reason=str(error))
             with suppress(TimeoutError):
                 await asyncio.wait_for(stop.wait(), settings.poll_ms / 1_000)

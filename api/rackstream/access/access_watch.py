@@ -23,7 +23,8 @@ _log = structlog.get_logger(__name__)
 
 
 class AccessWatch:
-    """Acts on blocks with enough `confirmations`, because closing deletes a lessee's files."""
+    """Watches the leases. It waits for `confirmations`, because closing deletes a lessee's
+    files."""
 
     def __init__(
         self,
@@ -46,7 +47,7 @@ class AccessWatch:
         self._block = hook.block
 
     async def look(self, now: int) -> None:
-        """One step at a Unix second. Without a node, known leases still begin and end on time."""
+        """Poll once, at a Unix second. Without a node, known leases still begin and end on time."""
         try:
             await self._read()
         except (Unavailable, ChainError) as error:
@@ -62,7 +63,7 @@ class AccessWatch:
         depth = await depth_of(self._client, self._confirmations)
         block = max((await self._client.block()).number - depth, 0)
         if block < self._block:
-            # To such a node, a lease may have its previous holder, or not exist.
+            # A node that lags could show a lease's previous holder, or no lease.
             raise ChainBehind(self._client.node.host, self._block - block, 0)
         leases = (await self._reader.book(block)).leases_in(self._cluster_id)
         _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=block)

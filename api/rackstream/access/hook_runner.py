@@ -33,10 +33,8 @@ class _StoredGrants(BaseModel):
 
 
 class HookRunner:
-    """`opened`: the grants that may be in force, as of `block`. Both are stored at `path`.
-
-    Raises ConfigurationError if that file is damaged.
-    """
+    """Runs the hook. `opened` has the grants that may be in force as of `block`; both are stored at
+    `path`. Raises ConfigurationError if that file is damaged."""
 
     def __init__(self, command: Sequence[str], path: Path, timeout_seconds: float) -> None:
         self._command = command
@@ -54,7 +52,7 @@ class HookRunner:
         self._confirmed: dict[int, AccessGrant] = {}
 
     async def apply(self, wanted: Mapping[int, AccessGrant], block: int) -> None:
-        """Make one attempt at everything that differs. Raises OSError if nothing can be stored."""
+        """Call the hook once for each changed grant. Raises OSError if nothing can be stored."""
         self.block = block
         for lease_id, before in list(self.opened.items()):
             grant = wanted.get(lease_id)

@@ -128,7 +128,7 @@ def create_app(
 
 
 async def _body(request: Request, model: type[_Body]) -> _Body:
-    """FastAPI's own parser would read a stranger's body of any size."""
+    """Parse a body of limited size. FastAPI's own parser has no limit."""
     try:
         return model.model_validate_json(await read_body(request, _MAX_BODY_BYTES))
     except ValidationError as error:
@@ -163,7 +163,7 @@ async def post_application(request: Request) -> OwnApplication:
 
 @public.post("/status")
 async def post_status(request: Request) -> OwnApplication:
-    """The code is the applicant's secret, so it is not in the path, which proxies log."""
+    """Get an application's state. Its code is secret, so it is in the body: proxies log paths."""
     service, body = _service(request), await _body(request, CodeBody)
     return _own(service, await service.decisions.get(body.code))
 
@@ -184,7 +184,7 @@ async def get_applications(
 
 @provider.post("/{code}/approval", summary="Approve an application")
 async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> ApplicationModel:
-    """The answer comes when the approval is stored. The service then sends the admission."""
+    """Returns once the approval is stored. The service then sends the admission."""
     investor_id = bytes.fromhex(body.investor_id[2:]) if body.investor_id else None
     group = InvestorClass[body.investor_class.upper()]
     approval = Approval(

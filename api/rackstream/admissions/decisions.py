@@ -26,8 +26,8 @@ _PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
 """An application without a decision is deleted after this time."""
 
 _MAX_WALLETS: Final = 16
-"""With this many, only the provider adds a loan wallet. An investor can ever have 32, and a thief
-who used them up would leave no room for a replacement wallet."""
+"""From this many wallets on, only the provider can add a loan wallet. An investor can have 32 in
+all, and a thief who used them up would leave no room for a replacement wallet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,14 +97,14 @@ class Decisions:
             return new
 
     async def approve(self, code: str, approval: Approval) -> Application:
-        """Raises NotFound or Conflict. The approval is stored when this returns."""
+        """Approve an application and store that. Raises NotFound or Conflict."""
         async with self._turn:
             approved = await self._approved(await self._pending(code), approval)
             await self._store.save(approved)
             return approved
 
     async def reject(self, code: str) -> Application:
-        """Raises NotFound or Conflict."""
+        """Reject a pending application. Raises NotFound or Conflict."""
         async with self._turn:
             rejected = replace(await self._pending(code), state="rejected")
             await self._store.save(rejected)
@@ -191,7 +191,7 @@ class Decisions:
             raise Conflict("this loan wallet was revoked: only your KYC provider can admit it")
         if known and replace(known, wallet=own.wallet, issued_at=own.issued_at) == own:
             raise Conflict("this loan wallet is already admitted")
-        # In this order, a wallet that is admitted meanwhile is not missed.
+        # Reading in this order cannot miss a wallet that is admitted meanwhile.
         unsent = await self._store.find(investor_id=own.investor_id, state="approved")
         wallets = {*(one.recipient for one in unsent), *await identity.wallets_of(own.investor_id)}
         if wallet not in wallets and len(wallets) >= _MAX_WALLETS:

@@ -68,7 +68,7 @@ async def _planned_day() -> PlannedDay:
 
 
 class Admissions:
-    """Raises ConfigurationError if the settings give away admissions or dollars with real money."""
+    """The service. With real money, it refuses `admit_all` and the faucet (ConfigurationError)."""
 
     def __init__(
         self,

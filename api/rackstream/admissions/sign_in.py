@@ -25,9 +25,9 @@ from rackstream.types import Address
 _VALID: Final = timedelta(minutes=15)
 _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
-"""Enough to deploy a wallet and check a passkey. A stranger chooses the code that runs."""
+"""The gas limit for a stranger's wallet code: enough to deploy it and check a passkey."""
 _FIRST_ACCOUNT: Final = 2**16
-"""Below are the precompiles. One of them returns its input, which can look like a yes."""
+"""Lower addresses are precompiles. One echoes its input, which can look like a valid answer."""
 
 _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",
@@ -38,7 +38,7 @@ _STATEMENTS: Final[dict[Kind, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What a wallet asks for. Only a loan wallet has a cluster."""
+    """An applicant's request. Only that for a loan wallet names a cluster."""
 
     kind: Kind
     wallet: Address

@@ -158,7 +158,7 @@ async def _run(settings: AgentSettings) -> None:
 async def _with_published_reporters(
     settings: AgentSettings,
 ) -> AsyncIterator[tuple[AgentSettings, Directory | None]]:
-    """Settings without reporters get the directory's list, which changes in place."""
+    """Yield the settings. If they name no reporters, they get the directory's live list."""
     if settings.reporters or settings.rpc_url is None:
         yield settings, None
         return
@@ -176,11 +176,10 @@ async def _with_published_reporters(
 
 
 async def _open_outbox(settings: AgentSettings, agent: Address) -> Outbox:
-    """Open the outbox, retrying while the disk is full or failing, as when the agent runs.
+    """Open the outbox, and retry while the disk is full or failing.
 
-    Raises:
-        ConfigurationError: It is another agent's, or in use.
-        OutboxUnavailable: It could not be opened for a long time.
+    Raises ConfigurationError if it is another agent's or in use, and OutboxUnavailable if it cannot
+    be opened for a long time.
     """
     give_up_at = time.monotonic() + settings.exit_after_s
     tries = 0
@@ -243,7 +242,7 @@ async def _sample_and_send(
             poll_ms=settings.poll_ms,
             retention_ms=settings.retention_hours * _HOUR_MS,
             exit_after_seconds=settings.exit_after_s,
-            # A new process would take a frozen exporter's GPUs for working ones again.
+            # A restart would forget that an exporter is frozen, and count its GPUs as up again.
             exits_after_reading=settings.source not in (SourceKind.DCGM, SourceKind.AMD),
         )
         asyncio.get_running_loop().add_signal_handler(

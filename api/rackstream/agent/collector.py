@@ -44,7 +44,7 @@ def command_collector(
             raise SourceUnavailable(f"{command[0]}: {error.message}") from None
         found = []
         for entry in entries:
-            # The GPU of a damaged entry is reported as one without an answer.
+            # Skip a damaged entry. Its GPU is then reported as not having answered.
             with suppress(ReportRefused):
                 found.append(parse_entry(entry))
         return found
@@ -55,7 +55,7 @@ def command_collector(
 def nvattest_collector(
     command: Sequence[str], environment: Mapping[str, str], seconds: float = DEADLINE_SECONDS
 ) -> Collector:
-    """Runs `command`. `nvattest` gives up all GPUs if one fails; NVML then asks each by itself."""
+    """Run `command`. If one GPU fails, `nvattest` returns nothing, so NVML then asks each GPU."""
 
     async def ask(name: str, nonce: bytes) -> list[Evidence]:
         own = [sys.executable, "-m", "rackstream.agent.chip_report", split_name(name).base]
@@ -105,7 +105,7 @@ async def _run(command: Sequence[str], environment: Mapping[str, str], seconds: 
     except BaseException as error:
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
-        # A process that hangs in the driver does not end.
+        # Do not wait for a process that hangs in the driver: it never exits.
         with suppress(TimeoutError):
             await asyncio.wait_for(process.wait(), 1.0)
         if isinstance(error, TimeoutError):

@@ -210,7 +210,6 @@ class Outbox:
         return None if found is None else Delivery(reporter, *found)
 
     def undelivered(self, reporter: str) -> int:
-        """The number of undelivered batches of a reporter."""
         count = self._db.execute(
             "select count(*) from deliveries where reporter = ?", (reporter,)
         ).fetchone()

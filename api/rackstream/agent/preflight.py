@@ -100,7 +100,7 @@ async def _registration(
         yield bad("reporter", f"{host} cannot be reached: {reason_of(error)}")
         return
     if answer.status_code != httpx.codes.OK:
-        # Until it has started and knows the GPUs, it answers 503 and the agent keeps the samples.
+        # A reporter answers 503 until it is ready. The agent keeps its samples meanwhile.
         is_early = answer.status_code == httpx.codes.SERVICE_UNAVAILABLE
         reason = read_answer(answer.status_code, answer.content).reason
         text = f"{host} answers with HTTP status {answer.status_code}: {reason}"

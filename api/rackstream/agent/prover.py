@@ -62,8 +62,8 @@ class _Challenge(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """`confirmed`: for each GPU's id, the reporters that found its report valid. `was_tried` is set
-    once there is nothing to wait for: a proof arrived, none is needed, or the collector failed."""
+    """The state of one hour's proofs. `confirmed` has, for each GPU, the reporters that accepted
+    its report. `was_tried` is set once a proof arrived, none is needed, or the collector failed."""
 
     confirmed: dict[str, set[str]] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
@@ -79,10 +79,8 @@ class _Hour:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Prover:
-    """`run` is its loop.
-
-    `names` returns those of the sampled GPUs. `folder` keeps the last hours' proofs.
-    """
+    """Collects and sends the chips' proofs; `run` is its loop. `names` returns the names of the
+    sampled GPUs. `folder` keeps the proofs of the last hours."""
 
     names: Callable[[], Collection[str]]
     collector: Collector
@@ -156,7 +154,7 @@ class Prover:
                 hour.was_tried.set()
 
     def _hour(self, epoch: Epoch) -> _Hour:
-        """An hour's state. A new one resumes the deliveries of an earlier process."""
+        """Get or create an hour's state. A new state resumes an earlier process's deliveries."""
         if epoch not in self._hours:
             hour = self._hours[epoch] = _Hour()
             with suppress(OSError):

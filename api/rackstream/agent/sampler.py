@@ -79,7 +79,7 @@ class Sampler:
         self._waiting_since: float | None = None
         self._stored_through_ms = self.outbox.through_ms
         self._through_ms = self._stored_through_ms
-        # For waiting times: a replay's clock can advance by days within seconds.
+        # Waits use real time, because a replay's clock can advance by days within seconds.
         self._machine_clock = SystemClock()
         self._expired_at_ms = 0
         self._release_seconds = 0.0
@@ -129,7 +129,7 @@ class Sampler:
             await asyncio.sleep(0 if is_behind else self._poll_seconds)
 
     def release_gpus(self, seconds: float) -> None:
-        """Soon close the GPUs for this time, so that they can be reset. Then `run` continues."""
+        """Request that the GPUs be closed for `seconds`, so that they can be reset."""
         self._release_seconds = seconds
 
     async def step(self) -> bool:
@@ -228,7 +228,7 @@ class Sampler:
         pending = self._pending.copy()
         start = 0
         while start < len(pending):
-            # At most the length of an epoch. After a disk failure, more can be pending.
+            # A batch covers at most one epoch. After a disk failure, more can be pending.
             longest = bisect_left(pending, pending[start].at_ms + EPOCH_MS, key=itemgetter(1))
             end = min(start + self.max_batch_samples, longest)
             # Samples with the same time can be split: only the last portion declares that time.

@@ -157,7 +157,7 @@ class Sender:
             event.set()
 
     async def update(self) -> None:
-        """Call this after `reporters` was changed in place. Raises OutboxUnavailable."""
+        """Adopt a changed list of `reporters`. Raises OutboxUnavailable."""
         if set(self.reporters) != self._new_batch.keys():
             self.outbox.deliver_to(self.reporters)
             self._new_batch = {reporter: asyncio.Event() for reporter in self.reporters}

@@ -34,10 +34,10 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Epoch, GpuId
 _log = structlog.get_logger(__name__)
 
 ANSWER_SECONDS = 5.0
-"""Time for a reporter's list. Sampling waits for it when an hour begins."""
+"""Timeout for fetching a reporter's GPU list. Sampling waits for it when an hour begins."""
 
 CLOCK_TOLERANCE_MS = 60_000
-"""The maximum lag of a reporter's clock. Until then, its list can be that of the last hour."""
+"""The maximum lag of a reporter's clock. For this long, it may serve the last hour's list."""
 
 
 async def request_gpus(
@@ -118,9 +118,8 @@ class UnregisteredGpus:
                 self.left_out = await self._unlisted(self.left_out)
 
     async def _last_unlisted(self, gpu: GpuId, epochs: Set[Epoch]) -> Epoch | None:
-        """The last epoch without this GPU: of all if it is not listed now, else of `epochs`. None
-        if it is listed in all of them.
-        """
+        """The last of `epochs` in which this GPU was not registered, or None if there is none. If
+        it is not registered now either, the result stands for all epochs."""
         if gpu in self.left_out or await self._unlisted({gpu}):
             self.left_out |= {gpu}
             return Epoch(UINT32_MAX)

@@ -79,7 +79,7 @@ def _codec() -> ABICodec:
     registry.unregister_decoder("address")
     is_address = BaseEquals("address")  # type: ignore[no-untyped-call]
     registry.register_decoder(is_address, _ChecksumAddressDecoder, label="address")
-    # If ape runs in the same process, it replaces this decoder by one that pads short data.
+    # Ape, if it is imported, replaces this decoder with one that pads short data.
     registry.unregister_decoder("uint")
     is_uint = BaseEquals("uint")  # type: ignore[no-untyped-call]
     registry.register_decoder(is_uint, UnsignedIntegerDecoder, label="uint")
@@ -127,7 +127,7 @@ def _are_words(kinds: tuple[str, ...]) -> bool:
 
 @cache
 def _words_of(kinds: tuple[str, ...]) -> tuple[str, ...] | None:
-    """The types of these values' words, with structs flattened; None unless all are words."""
+    """The flattened types of these values, or None unless each takes exactly one word."""
     listed = ",".join(kinds)
     words = tuple(listed.replace("(", "").replace(")", "").split(","))
     return words if _are_words(words) else None
@@ -181,7 +181,7 @@ def _all_named(parameters: Sequence[AbiEntry], values: Sequence[Any]) -> tuple[A
 
 
 def _nesting(parameters: Sequence[AbiEntry]) -> _Nesting:
-    """A function like `_all_named`, for the flat values of `_words_of`."""
+    """Build a function that turns the flat values of `_words_of` into named structs."""
     make = _struct(_names(parameters))
     parts: list[Callable[[Iterator[Any]], Any]] = [
         _nesting(part["components"]) if "components" in part else next for part in parameters
@@ -249,7 +249,7 @@ class Function:
         if calldata[:4] != self.selector:
             return None
         try:
-            # Like contracts, which ignore the padding of byte strings: anybody can relay a call.
+            # Ignore the padding of byte strings, as contracts do: anybody can relay a call.
             return decode(self.inputs, calldata[4:], strict=False)
         except DecodingError as error:
             raise UndecodableAnswer(self.signature, calldata) from error
@@ -267,7 +267,7 @@ class Function:
 
     @cached_property
     def _decode_dynamic(self) -> Callable[[bytes], tuple[Any, ...]]:
-        """Strings and arrays are slow to decode, and most answers repeat in every block."""
+        """Decode with a cache: strings and arrays are slow, and most answers repeat."""
         return lru_cache(_ANSWERS_KEPT)(
             lambda answer: _all_named(self.entry["outputs"], decode(self.outputs, answer))
         )

@@ -80,14 +80,14 @@ class RecentBlocks:
         self._turn = asyncio.Lock()
 
     def keep(self, block: Block) -> None:
-        """Keep a header that is settled, or the head. Others may be those of another fork."""
+        """Cache a header if it is settled or the head. Any other may belong to a fork."""
         if len(self.headers) >= _MAX_HEADERS:
             self.headers.clear()
         if block == self.head or block.number <= self.head.number - SETTLED.min_blocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Read these events too. If the list is full, it starts again."""
+        """Add these events to the shared request. A full list is emptied first."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES

@@ -10,7 +10,7 @@ from typing import Final
 from rackstream.chain.views import Block
 
 SAMPLE_BLOCKS: Final = 1_000
-"""The newest blocks that are measured. Timestamps are whole seconds, so a few would not do."""
+"""The sample's size. Timestamps are whole seconds, so a few blocks would be too coarse."""
 
 MIN_SAMPLE_BLOCKS: Final = 200
 
@@ -55,5 +55,5 @@ class BlockTime:
         return cls(max(seconds, _MIN_SECONDS), is_measured=True)
 
     def blocks_in(self, span: Span) -> int:
-        """The blocks that last at least as long as `span`."""
+        """The smallest number of blocks that lasts as long as `span`."""
         return max(math.ceil(span.seconds / self.seconds), span.min_blocks)

@@ -39,11 +39,11 @@ from rackstream.types import Address
 DEFAULT_TIMEOUT_SECONDS = 10.0
 
 PINNED_SECONDS: Final = 120.0
-"""The time after a receipt in which each read names its block, at the cost of a second request. No
-usable node lags that long."""
+"""After a receipt, reads name their block for this long, which costs a second request. No usable
+node lags longer."""
 
 _HEAD_SAMPLES: Final = 5
-"""Requests with which a command looks for the newest back end of a load balancer."""
+"""Requests that a command makes to find the newest back end of a load balancer."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
@@ -106,8 +106,8 @@ class ChainClient(Providers):
         await self.patiently(self.check)
 
     async def catch_up(self) -> None:
-        """Find the newest head, and read nothing older from now on: for a command that acts on
-        what it reads. Raises ChainStuck."""
+        """Find the newest head, and read nothing older from now on. Commands call this before they
+        act. Raises ChainStuck."""
         if self.is_public:
             await self.head()
         if self.has_regular_blocks:
@@ -201,7 +201,7 @@ class ChainClient(Providers):
         return await self._read("eth_estimateGas", [transaction], integer)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Announce that these events are read for each block. A server reads all such together."""
+        """Declare events that will be read for each block, so that a server can batch them."""
 
     async def logs(
         self,
@@ -364,7 +364,7 @@ class ChainClient(Providers):
     async def wait_for_receipt(self, tx_hash: bytes, seconds: float) -> Receipt | None:
         """Poll for the receipt of a sent transaction; None if there is none after `seconds`.
 
-        It outlasts failures of the nodes, because the transaction may be mined all the same.
+        It keeps polling when the nodes fail, because the transaction may still be mined.
         """
         deadline = time.monotonic() + seconds
         pause = self.pace(_LOCAL_MINING_SECONDS, _RECEIPT_POLL_SECONDS)

@@ -15,10 +15,10 @@ _IS_VALID_SIGNATURE: Final = bytes.fromhex("1626ba7e")
 
 
 _MAX_GAS: Final = 1_000_000
-"""More than wallets use. Anybody can name a contract, which could otherwise keep the node busy."""
+"""A gas limit above what wallets use. Without it, a stranger's contract could stall the node."""
 
 _MAX_ASKED: Final = 8
-"""Contracts that are asked at a time."""
+"""The maximum number of concurrent signature checks."""
 
 _DELEGATION: Final = bytes.fromhex("ef0100")
 """The code of an account with a delegation (EIP-7702) is this prefix and the delegate's address."""
@@ -35,10 +35,10 @@ async def delegate_of(client: ChainClient, account: Address) -> Address | None:
 async def with_delegation(
     client: ChainClient, signer: Address, refusal: ContractReverted
 ) -> ContractReverted:
-    """`refusal`, with its cause if it refuses the signature of an account with a delegation.
+    """Add an explanation to `refusal` if the signer has a delegation (EIP-7702).
 
-    USDC, IdentityRegistry and HolderDesk ask every account that has code (ERC-1271), even if its
-    own key has signed.
+    USDC, IdentityRegistry and HolderDesk check signatures by ERC-1271 for every account that has
+    code, even if its own key has signed.
     """
     is_signature = refusal.name in ("IdentityRegistry_BadSignature", "HolderDesk_BadSignature")
     is_signature |= "invalid signature" in refusal.message
@@ -54,7 +54,7 @@ async def with_delegation(
 
 
 class ContractAccounts:
-    """Asks contract accounts about their signatures."""
+    """Verifies signatures of contract accounts on chain."""
 
     def __init__(self, client: ChainClient) -> None:
         self._client = client

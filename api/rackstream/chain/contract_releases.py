@@ -84,7 +84,7 @@ def finished() -> tuple[str, ...]:
 
 
 def newest_name() -> str:
-    """The release in development if there is one, else the newest finished one."""
+    """The name of the release in development, or else of the newest finished one."""
     return _in_development() or finished()[-1]
 
 

@@ -59,7 +59,7 @@ PER_CLUSTER: Final = FINANCING | {SHARE}
 """Contracts that are deployed for a cluster, not with the system."""
 
 MARKET: Final = frozenset({"ShareMarket", "Leases", "ShareLoans"})
-"""They came with release 0.3.0. No other contract needs them, and any account can add them."""
+"""Contracts of release 0.3.0 that no other contract needs, and that any account can add."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,8 +103,7 @@ class Deployment:
 
     @property
     def money_note(self) -> str | None:
-        """A note that amounts are not money; None if they are. Nobody takes those of a local chain
-        for money."""
+        """A warning that all dollars are test dollars. None with real money or on a local chain."""
         if not self.is_test_money or self.chain_id == LOCAL_CHAIN_ID:
             return None
         return f"All dollars on chain {self.chain_id} are test dollars, which have no value."
@@ -118,7 +117,7 @@ class Deployment:
 
     @property
     def singletons(self) -> Mapping[str, ContractRecord]:
-        """All contracts that exist once, by name: what `find` finds."""
+        """The contracts that exist once per deployment, by name."""
         previews = {name: one for name, one in self.previews.items() if name not in self.contracts}
         return {**self.contracts, **previews}
 
@@ -171,7 +170,6 @@ def new(chain_id: int) -> Deployment:
 
 
 def share_key(cluster_id: int) -> str:
-    """The key of a cluster's share."""
     return f"{SHARE}:{cluster_id}"
 
 
@@ -189,7 +187,6 @@ def not_deployed(chain_id: int, contract: str) -> DeploymentMissing:
 
 
 def path_of(directory: Path, chain_id: int) -> Path:
-    """The file of a chain."""
     return directory / f"{chain_id}.json"
 
 

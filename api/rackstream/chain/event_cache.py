@@ -142,7 +142,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """The newest block to keep. Readers that follow the head never go back that far."""
+        """The newest block to cache. Readers that follow the head never go back that far."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
@@ -191,7 +191,7 @@ class EventCache:
     def _load(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int] | None:
-        """None if the cache lacks the block with which the reading begins."""
+        """Read events from the cache. Returns None if it lacks the first block to read."""
         with self._database as database:
             database.execute("BEGIN")
             spans = self._spans_at(last if is_newest_first else first)
@@ -220,7 +220,7 @@ class EventCache:
     async def _fetch(
         self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
     ) -> int:
-        """Read as many of these blocks as one request allows. Returns the last one of them."""
+        """Fetch and cache as many of these blocks as one request allows. Returns the last."""
         kept = self._spans_at(last if is_newest_first else first)
         others = (address for address in self._known if address not in kept)
         addresses = list(dict.fromkeys([*needed, *others]))[: max(MAX_ADDRESSES, len(needed))]

@@ -1,4 +1,4 @@
-"""A contract's events since a block, each settled block read once."""
+"""Follows a contract's events, and reads each settled block only once."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
 _STEP_BLOCKS: Final = 2_000
-"""Read before the progress is kept, so that a failure does not start the search again."""
+"""Progress is saved after this many blocks, so that a failure does not restart the reading."""
 
 _ALIGNED_BLOCKS: Final = 32
 """After the first reading, events are kept up to a multiple of this. All followers then check the

@@ -98,7 +98,7 @@ class LogFilter:
         return self._selection() | {"fromBlock": hex(first), "toBlock": hex(last)}
 
     def of_block(self, block_hash: bytes) -> dict[str, object]:
-        """The same for one block (EIP-234)."""
+        """The parameter of `eth_getLogs` for one block, named by its hash (EIP-234)."""
         return self._selection() | {"blockHash": to_hex(block_hash)}
 
     def matches(self, log: Log) -> bool:
@@ -153,7 +153,7 @@ class LogReader:
                 blocks //= 2
                 was_refused = True
             except ChainTimeout:
-                # The next attempt, here or at another node, is up to the caller.
+                # The caller decides whether to retry, and at which node.
                 if blocks > _MIN_SLOW_BLOCKS:
                     self.window.shrink(max(blocks // 2, _MIN_SLOW_BLOCKS))
                 raise

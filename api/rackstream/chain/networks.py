@@ -31,7 +31,7 @@ MAIN_NETWORKS: Final = {
     81457: "Blast",
     534352: "Scroll",
 }
-"""Chains on which USDC is money, with their names."""
+"""Chains on which USDC is real money, with their names."""
 
 
 _COINS: Final = {
@@ -66,7 +66,7 @@ def network_name(chain_id: int) -> str:
 
 
 def require_http(url: str) -> str:
-    """A node's URL. Raises ConfigurationError for a WebSocket or anything else but HTTP."""
+    """Return a node's URL if it is http or https. Otherwise raise ConfigurationError."""
     if not url.startswith(("http://", "https://")):
         scheme = url.partition("://")[0] if "://" in url else None
         raise ConfigurationError(

@@ -38,8 +38,8 @@ from rackstream.version import VERSION
 
 PAUSE_SECONDS = 0.2
 
-# Shorter than servers keep an idle connection: one that the node closes just as it is used again
-# would look like a node that is down.
+# Close idle connections before the server does. Otherwise a request could meet a closing
+# connection, and the node would seem to be down.
 _KEEP_ALIVE_SECONDS = 1.0
 
 _MAX_CONNECTIONS = 100
@@ -58,7 +58,7 @@ _REDIRECTS = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 _MAX_REDIRECTS = 5
 
 _MAX_HOLD_SECONDS: Final = 60.0
-"""A node that asks for a longer pause is tried again after this."""
+"""The longest pause that a node can request with `Retry-After`."""
 
 LOGS_METHOD: Final = "eth_getLogs"
 
@@ -76,7 +76,7 @@ _RATE_LIMITS: Final = re.compile(
     re.IGNORECASE,
 )
 
-# A node behind a load balancer that lacks the newest blocks.
+# Messages of a node behind a load balancer that lacks the newest blocks.
 _BEHIND: Final = re.compile(
     r"beyond (the )?(current )?head|header not found|unknown block|block not found"
     r"|could not be found|cannot be found|not yet available|BlockOutOfRange|invalid block tag",
@@ -197,8 +197,8 @@ class Node:
             return from_json(content)
         if status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
             raise NodeRefused(method, status, "HTTP 413")
-        # Providers refuse ranges of events with any status. For other requests, only 400 is about
-        # the request, and the next node may accept it otherwise.
+        # Providers refuse ranges of events with any status. For other requests, only status 400
+        # blames the request; after any other, the next node may accept it.
         if method == LOGS_METHOD or status == HTTPStatus.BAD_REQUEST:
             with suppress(ValueError):
                 answer = from_json(content)

@@ -31,16 +31,16 @@ class Step:
     text: str
     is_approval: bool = False
     is_recorded: bool = False
-    """The contract that it creates belongs in the deployment record."""
+    """Whether the contract that this step creates belongs in the deployment record."""
 
     spare_gas: int = 0
     """Added to a signer's gas limit, for work that time alone can add before the step is mined."""
 
     wei: int = 0
-    """The chain's coin that it sends. Only commands send any."""
+    """The amount of the chain's coin to send. Only commands send coins."""
 
     nonce: int | None = None
-    """Makes it fail if the account has sent anything else since the plan was made."""
+    """If set, the step fails once the account has sent anything else."""
 
 
 Party = Literal["holders", "lenders"]
@@ -74,7 +74,7 @@ class Plan:
     """Describes steps that depend on the results of these. The planner is then called again."""
 
     is_independent: bool = False
-    """A step that fails does not stop the others."""
+    """Whether the other steps are still sent after one has failed."""
 
     invests_in: Sequence[int] = ()
     """The clusters that the steps put money into. Their notices are shown with the terms."""
@@ -83,7 +83,7 @@ class Plan:
     """The group whose risks the signer takes on. Its protections are shown with the terms."""
 
     summary: Summary | None = None
-    """A review leads with it, and moves the terms that are no warnings out of the way."""
+    """If set, a review shows it first, and folds away the terms that are not warnings."""
 
     @classmethod
     def of(cls, *steps: Step | None, **fields: Any) -> Plan:

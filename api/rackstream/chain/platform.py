@@ -67,7 +67,7 @@ class Platform:
         return self._directory
 
     def record_path(self) -> Path:
-        """The file of the record. Raises as `own_directory`."""
+        """The file of the record. Raises ConfigurationError if this is a downloaded copy."""
         return path_of(self.own_directory(), self.chain_id)
 
     def creation(
@@ -91,7 +91,7 @@ class Platform:
         return wrapper(self.client, self.deployment.address_of(wrapper.ABI))
 
     def find(self, wrapper: type[_Wrapper]) -> _Wrapper | None:
-        """As `get`; None if the deployment is older than this contract."""
+        """A recorded contract with its typed wrapper, or None if the deployment lacks it."""
         return self.get(wrapper) if self.deployment.find(wrapper.ABI) else None
 
     def block_of(self, name: str) -> int:

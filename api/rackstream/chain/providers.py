@@ -84,7 +84,7 @@ class Providers:
         self.newest = -1
         self._head: Block | None = None
         self.has_regular_blocks = False
-        # When `newest` was last confirmed, and `_head` was last read and last changed.
+        # Times at which `newest` was last confirmed, and `_head` was last read and changed.
         self._confirmed_at = self._read_at = self._changed_at = 0.0
         self._block_time = BlockTime()
         self._measure_at = 0.0
@@ -123,7 +123,7 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """By its timestamp, or by how long it has not changed: the chain's clock may be ahead."""
+        """The head's age by its timestamp, or the time since it changed if that is longer."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -236,7 +236,7 @@ class Providers:
                 if (pause := next(lag_pauses, None)) is None:
                     raise
             except ChainRateLimited as limited:
-                # The requests that waited must not all return at once.
+                # Spread the retries, so that waiting requests do not all return at once.
                 pause = limited.retry_seconds + random.random() / 2  # noqa: S311
                 if (waited := waited + pause) > PATIENCE_SECONDS:
                     raise
@@ -249,7 +249,7 @@ class Providers:
             try:
                 answer = await ask(node)
             except (EventsUnavailable, BlockMissing) as failure:
-                # The node is still good for everything else.
+                # The node can still serve all other requests.
                 failures.append(failure)
             except _FAILURES as failure:
                 node.failure = failure
@@ -311,8 +311,9 @@ async def _newest_block(node: Node) -> int | RackstreamError:
 
 
 def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
-    """The error to raise: preferably a temporary one, because then a retry may succeed. Nodes
-    without old events will hardly get them; a node that lags will soon catch up.
+    """Choose the error to raise, preferably a temporary one, so that the caller retries.
+
+    A node without old events is unlikely to get them, but a node that lags soon catches up.
     """
     return min(
         failures,

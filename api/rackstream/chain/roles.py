@@ -23,8 +23,8 @@ REPORTER_REGISTRY_ROLE: Final = 9 << 32
 ARBITER_ROLE: Final = 10 << 32
 DISPUTES_ROLE: Final = 11 << 32
 REPLACEMENT_ROLE: Final = 12 << 32
-"""Replaces issuers, with notice; since release 0.6.0 never a Vehicle. Only in deployments that have
-an Offering."""
+"""The role that replaces issuers with notice, in deployments that have an Offering. Since contract
+release 0.6.0, it cannot replace a Vehicle."""
 REPLACEMENT_NOTICE_SECONDS: Final = 14 * 86_400
 """The registrar's notice of a new issuer. It lets investors react before a Vehicle is replaced."""
 

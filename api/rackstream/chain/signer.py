@@ -116,7 +116,7 @@ class Signer:
                 value=to_hex(tx_hash),
             )
         if not receipt.succeeded:
-            # The state has changed since the estimate. The same call tells how.
+            # The state has changed since the estimate. Repeat the call to get the reason.
             await client.request("eth_call", [self._call(step), hex(receipt.block_number)])
             raise ChainError(f"transaction {to_hex(tx_hash)} failed", value=to_hex(tx_hash))
         return receipt
@@ -308,7 +308,7 @@ async def describe_same_deposit(
 
 
 def _is_concurrent(step: Step) -> bool:
-    """Nonces keep steps in order. An approval must be mined before later steps are estimated."""
+    """Whether later steps can be sent before this one is mined. An approval must be mined first."""
     return step.nonce is not None and not step.is_approval
 
 

@@ -36,8 +36,7 @@ async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -
 async def with_role(
     platform: Platform, revert: ContractReverted, to: Address, data: bytes
 ) -> ContractReverted:
-    """The revert of this call. OpenZeppelin's error for a missing role does not name the role, so
-    it is replaced by the one that does."""
+    """Replace OpenZeppelin's error for a missing role with one that names the role."""
     if revert.name != "AccessManagedUnauthorized":
         return revert
     role = await platform.authority.read("getTargetFunctionRole", to, data[:4])

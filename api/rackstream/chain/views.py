@@ -287,7 +287,7 @@ class Attestation:
 
 
 def text_of(word: bytes) -> str:
-    """Decode the registry's word for a text: UTF-8, at most 31 bytes, padded with zeros."""
+    """Decode a text that the registry stores in one word: up to 31 bytes of UTF-8, zero-padded."""
     return word.rstrip(b"\0").decode("utf-8", errors="replace")
 
 

@@ -15,7 +15,7 @@ PACKAGE: Final = Path(__file__).with_name("anvil_package")
 
 
 def find_anvil() -> bool:
-    """Whether there is an anvil; one in the user's cache folder is put on this process's PATH."""
+    """Return whether anvil is available. A copy in the user's cache folder is added to PATH."""
     if shutil.which("anvil") is not None:
         return True
     binary = binary_in(cache_folder())
@@ -32,5 +32,5 @@ def cache_folder() -> Path:
 
 
 def binary_in(folder: Path) -> Path | None:
-    """This machine's anvil among what npm installed in a folder."""
+    """The path of this platform's anvil binary in a folder that npm has installed."""
     return next(folder.glob("node_modules/@foundry-rs/anvil-*/bin/anvil"), None)

@@ -94,7 +94,7 @@ def compiled() -> Release:
 
 
 def is_fresh() -> bool:
-    """Whether the compiler gives the newest release file. Only in a checkout."""
+    """Whether the sources compile to the newest release file. It works only in a checkout."""
     path = contract_releases.path_of(contract_releases.newest_name())
     return path.read_text() == contract_releases.render(compiled())
 

@@ -84,7 +84,7 @@ def signer_of(account: AccountAPI) -> Signer:
 
 
 def _revert_in(error: ContractLogicError) -> ContractReverted:
-    """ape's error of a contract as the project's own."""
+    """Convert ape's revert into a ContractReverted."""
     inputs = getattr(error, "inputs", None)
     if inputs is not None:
         shown = {name: to_hex(v) if isinstance(v, bytes) else v for name, v in inputs.items()}
@@ -128,7 +128,7 @@ class _ApeSigner(Signer):
 
     async def _submit(self, client: ChainClient, step: Step, gas_limit: int) -> bytes:
         if networks.active_provider is not None and node_url() == client.nodes[0].url:
-            # Some plugins do more than sign when they send.
+            # Let ape send it too, because some plugins do more than sign.
             call = networks.ecosystem.create_transaction(
                 sender=self.address,
                 receiver=step.to,

@@ -1,1 +1,1 @@
-"""An operator's machine from one file: `rackstream init`, `apply`, `serve` and their upkeep."""
+"""Sets up and runs a party's machine from one file: `rackstream init`, `apply` and `serve`."""

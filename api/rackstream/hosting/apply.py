@@ -44,14 +44,14 @@ _REGISTRARS_FILE: Final = "registration.json"
 
 
 async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
-    """Raises WaitingForPlatform after it has printed what others must do."""
+    """Run all steps. If another party must act first, print how and raise WaitingForPlatform."""
     platform, is_own = run.platform, config.platform is None
     for warning in config.own_cluster.warnings() if config.own_cluster else ():
         run.warn(f"warning: {warning}")
     _keep_record(run, config)
     successors.ensure_keys(config)
     if (config.data / "logs").exists():
-        # Services that have run need gas, whatever stops the other steps.
+        # Refill running services first, in case a later step fails.
         await run.send(await gas.refill(platform.client, config))
     servers = prices.find_servers(config) if signs_prices else []
     if is_own:
@@ -130,7 +130,7 @@ async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
 
 
 async def _register(run: Run, config: Config) -> int:
-    """The id of the cluster, once it has its share and its funding is open."""
+    """Register the cluster and open its funding, if necessary. Returns its id."""
     platform, owner, cluster = run.platform, run.address, config.cluster
     cluster_id = await _find(run, config)
     if cluster_id is not None and await find_vehicle(platform, cluster_id) is not None:
@@ -165,9 +165,9 @@ async def _register(run: Run, config: Config) -> int:
 
 
 async def _find(run: Run, config: Config) -> int | None:
-    """The owner's cluster that was registered with these GPUs, or else that the manifest names.
+    """Find the owner's cluster by its first GPUs, or else by the manifest's id.
 
-    It is found whatever else has changed in the file, so an edit never registers a second one.
+    No other part of the file matters, so an edit never registers a second cluster.
     """
     platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
     registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)
@@ -184,7 +184,7 @@ async def _find(run: Run, config: Config) -> int | None:
 
 
 async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Returns the change that is not in force yet."""
+    """Schedule the file's specification. Returns a description of any pending change."""
     platform = run.platform
     spec = config.cluster.spec
     change = await spec_changes.prepare(platform, cluster_id, spec, may_be_present=True)
@@ -193,7 +193,7 @@ async def _change_spec(run: Run, config: Config, cluster_id: int) -> list[str]:
 
 
 async def _go_live(run: Run, config: Config, gpus: GpuSet) -> None:
-    """Others' reporters get the manifest first. The machine's own gets it from `serve`."""
+    """Submit the manifest to remote reporters, issue the shares, and go live."""
     platform, owner, cluster_id = run.platform, run.address, gpus.cluster_id
 
     urls = await parties.reporter_urls(platform, config)
@@ -241,7 +241,7 @@ async def _ask_platform(run: Run, config: Config, *, needs_registrar: bool) -> N
 
 
 def _write_registration(path: Path, config: Config, issuer: str) -> None:
-    """A cluster's file that needs no other file, and has nothing private."""
+    """Write a self-contained cluster file for the registrar, without private data."""
     cluster = config.cluster
     document = {
         "name": cluster.name,

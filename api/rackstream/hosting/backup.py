@@ -176,7 +176,7 @@ def _events_file(config: Config) -> Path:
 
 
 def _copy_events(source: Path, target: Path) -> bool:
-    """The cache of events only saves time, so a missing or damaged one is left out."""
+    """Copy the event cache. It only saves time, so a missing or damaged one is skipped."""
     with suppress(sqlite3.Error, OSError):
         if source.exists():
             event_cache.copy(source, target)
@@ -227,7 +227,7 @@ def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[st
 
 
 def _cipher(password: Path) -> AESGCM:
-    """The password has 256 random bits, so it needs no stretching."""
+    """Derive the key by one hash: the password has 256 random bits and needs no stretching."""
     return AESGCM(sha256(read_text(password).strip().encode()).digest())
 
 
@@ -289,7 +289,7 @@ async def _restore_keys(
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:
-    """The most that customers can owe the gateway: each its locks, and its credit or balance."""
+    """The most that customers can owe the gateway: their locks, and their covered credit."""
     if "gateway" not in config.services:
         return 0
     payments = platform.get(InferencePayments)
@@ -310,12 +310,12 @@ async def _loss_bound(config: Config, platform: Platform) -> int:
 
 
 def _restore_databases(config: Config, dumps: dict[str, Path]) -> None:
-    """Build a new server, and only then put it in the place of the old one, which is kept."""
+    """Load the dumps into a new server, then swap it in. The old server's files are kept."""
     now = time.time()
     data, new = config.data / "postgres", config.data / f"postgres-new-{int(now)}"
     with Postgres(new).running() as postgres:
         for database, dump in dumps.items():
-            # No earlier number is as high: fewer rows are written than milliseconds pass.
+            # Start above all earlier row ids: fewer than one row is written per millisecond.
             postgres.load(database, dump, first_number=int(now * 1_000))
     write_private(config.data / programs.RESTORED_FILE, str(int(time.time())))
     if data.exists():

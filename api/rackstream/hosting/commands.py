@@ -131,7 +131,7 @@ def init(path: Path, **given: Any) -> None:
 
 
 def _check_party(given: dict[str, Any], is_own: bool) -> None:
-    """Also turns a platform's address into the URL of its file."""
+    """Check that the options suit the party, and expand a platform's address to its file's URL."""
     from rackstream.chain.record.directory import PATH, file_url
 
     party = given["party"]
@@ -252,7 +252,7 @@ def status(path: Path, is_json: bool) -> None:
 def backup(target: Path | None, keep: int | None, path: Path) -> None:
     """Write keys, files and databases to TARGET, also while `serve` runs.
 
-    TARGET is a file, or a folder that gets TIME.tar; best one on another disk. The default is the
+    TARGET is a file, or a folder that gets TIME.tar, preferably on another disk. The default is the
     folder backups/ beside rackstream.toml. The content is encrypted under keys/backup.password,
     which the first backup creates.
     """
@@ -305,7 +305,7 @@ def key() -> None:
 @_yes_option
 @click.option("--dry-run", is_flag=True, help="Show what it would do; change nothing.")
 def replace_key(name: str, to: str | None, path: Path, yes: bool, dry_run: bool) -> None:
-    """Replace a key, also a stolen one. It says first what that does to customers and money."""
+    """Replace a key, even a stolen one. It first shows the effect on customers and money."""
     from rackstream.hosting import apply, config, replacement
     from rackstream.kit.cli.run import Mode, start
 

@@ -40,7 +40,7 @@ OWN_PLATFORM: Final = "own"
 
 
 class ServiceKind(NamedTuple):
-    """`module` is its name in `rackstream NAME`."""
+    """A service's module, as in `rackstream MODULE`, and its settings class."""
 
     module: str
     settings: type[ServiceEnvironment]
@@ -69,7 +69,7 @@ _DERIVED: Final = {
     "chain_id", "rpc_url", "rpc_urls", "deployments_dir", "oracle", "cluster_id", "fleet", "key",
     "keystore", "keystore_password_file", "reporters",
 }  # fmt: skip
-"""Settings that follow from the rest of the file. A section cannot contradict it."""
+"""Settings that are derived from the rest of the file. A section cannot set them."""
 
 
 @dataclass(frozen=True)
@@ -166,7 +166,7 @@ class Config:
 
 
 def read(path: Path) -> Config:
-    """Raises InvalidInput with all problems, or ConfigurationError if there is no file."""
+    """Read the file. Raises InvalidInput with all problems, or ConfigurationError without it."""
     if not path.exists():
         raise ConfigurationError(
             f"there is no {path}: `rackstream init` writes it", value=str(path)
@@ -290,7 +290,7 @@ def _public_urls(document: Mapping[str, Any], chain_id: int) -> dict[str, str]:
 
 
 def _roles(document: Mapping[str, Any], problems: Problems) -> dict[str, Address]:
-    """The holders by their field of `RoleHolders`."""
+    """The addresses in `[roles]`, keyed by the field names of `RoleHolders`."""
     table = problems.check(as_table, document.get("roles", {}), "roles") or {}
     check_keys(table, set(map(to_camel, ROLES)), "[roles]", problems.add)
     found = {role: problems.check(parse_address, table.get(to_camel(role)), role) for role in ROLES}

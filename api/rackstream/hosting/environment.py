@@ -23,7 +23,7 @@ _NEEDED: Final = re.compile(r"(?i)PATH|RACKSTREAM_\w+|\w+_proxy|SSL_CERT_\w+|AWS
 
 
 def describe_environment() -> str:
-    """The file's content for the variables of this process that the services need."""
+    """Format this process's variables that the services need, as the file's content."""
     names = sorted(filter(_NEEDED.fullmatch, os.environ))
     return "".join(f"{name}={json.dumps(os.environ[name], ensure_ascii=False)}\n" for name in names)
 

@@ -36,7 +36,7 @@ WEEKLY_GAS: Final = {
 REFILLS_FILE: Final = "refills.json"
 
 PORTIONS: Final = 4
-"""One refill is at most this part of the weekly cap."""
+"""One refill is at most the weekly cap divided by this."""
 
 _MINING_SECONDS: Final = 60
 
@@ -47,8 +47,7 @@ _TYPICAL_GAS: Final = 100_000
 
 
 async def wei_per_gas(client: ChainClient) -> int:
-    """The price to plan with. It includes the fees that OP-stack chains add to a typical
-    transaction, doubled as the base fee is."""
+    """The gas price for planning. It includes twice the extra fees of an OP-stack chain."""
     added = await client.l1_fee(EXAMPLE) + await client.operator_fee(_TYPICAL_GAS)
     return max((await client.fees()).max_fee + 2 * added // _TYPICAL_GAS, _MIN_WEI_PER_GAS)
 
@@ -74,7 +73,7 @@ def needed_gas(services: Collection[str], *, deploys: bool, registers: bool) -> 
 
 
 async def _lacking(client: ChainClient, config: Config) -> dict[str, tuple[Address, int]]:
-    """The services with less than half a week's gas: their accounts, and what a week lacks."""
+    """The account and shortfall of each service that has less than half a week's gas."""
     price, found = await wei_per_gas(client), {}
     for name, gas in WEEKLY_GAS.items():
         if name in config.services:
@@ -121,7 +120,7 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
 
 
 async def refilled_wei(config: Config, client: ChainClient) -> int:
-    """What counts against the weekly cap now."""
+    """The refills of the last seven days, which count against the cap."""
     refills, _, now = await _refills(config, client)
     return _of_last_week(refills, now)
 

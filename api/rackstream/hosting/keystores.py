@@ -19,7 +19,7 @@ NEXT: Final = "-next"
 REPLACED: Final = "replaced"
 
 _SCRYPT_ROUNDS: Final = 2**10
-"""Stretching protects passwords that can be guessed. These have 256 random bits."""
+"""Few rounds suffice, because these passwords have 256 random bits."""
 
 
 def keystore_of(folder: Path, name: str) -> Path:
@@ -43,7 +43,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """A keystore, or that of its successor, which waits until the chain accepts it."""
+    """The keystore of a key's waiting successor if there is one, else the key's own."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 

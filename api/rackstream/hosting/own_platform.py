@@ -34,7 +34,7 @@ _NO_COUNTRY: Final = 999
 
 
 def require_test_network(chain_id: int) -> None:
-    """Raise DeploymentError on a chain whose dollars are money."""
+    """Raise DeploymentError on a main network."""
     rollout.require_test_network(
         chain_id,
         "There, join a platform, or found one with separate roles: `rackstream init --as founder"
@@ -43,7 +43,7 @@ def require_test_network(chain_id: int) -> None:
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
-    """Deploy what is missing. Its one question covers all that follows, with `prices`."""
+    """Deploy the missing contracts. One confirmation covers all later steps and `prices`."""
     platform = run.platform
     if config.stablecoin is None or config.listed is not None:
         require_test_network(platform.chain_id)
@@ -79,7 +79,7 @@ async def deploy(run: Run, config: Config, prices: list[str]) -> None:
 
 
 async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
-    """With real money, raises DeploymentError if this machine or a single key would rule."""
+    """Choose the role holders. With real money, refuse this machine's keys or a single key."""
     named = {role: config.roles.get(role, run.address) for role in rollout.ROLES}
     providers = [] if config.stablecoin else [run.address]
     if "admissions" in config.services:
@@ -112,8 +112,7 @@ async def _require_gas(run: Run, config: Config) -> None:
 
 
 async def admit_owner(run: Run, wallet: Address) -> None:
-    """Admit a wallet of the owner as an investor, so that it can receive the shares. One that was
-    revoked stays so."""
+    """Admit the owner's wallet so that it can receive shares. A revoked wallet stays revoked."""
     platform, owner = run.platform, run.address
     known = await platform.identity.attestation_of(wallet)
     if await platform.identity.can_receive(wallet) or (known and not known.expires_at):
@@ -155,7 +154,7 @@ async def make_api_key(run: Run, config: Config) -> None:
 
 
 async def is_revoked(platform: Platform, owner: Address, key: Address) -> bool:
-    """Only events tell a revoked key from one that was never authorised."""
+    """Whether a session key was revoked. The state cannot tell, so this reads events."""
     contract, names = platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
     start = platform.block_of(contract.ABI)
     async for event in contract.newest_first(names, from_block=start, first_indexed=owner):

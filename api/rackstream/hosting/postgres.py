@@ -28,7 +28,7 @@ _NOT_YET = (RuntimeError, OSError, AssertionError, subprocess.SubprocessError, p
 
 
 class Postgres:
-    """An embedded PostgreSQL server with its files in `data`. A Service."""
+    """An embedded PostgreSQL server with its files in `data`, run as a `Service`."""
 
     name = "postgresql"
 
@@ -62,7 +62,7 @@ class Postgres:
         *,
         is_disposable: bool = False,
     ) -> Iterator[None]:
-        """Start it and create new databases during the block. Waits for that, even if interrupted.
+        """Start the server and create its databases in the background, while the block runs.
 
         On a new server, `migrate` gets the URL of the first database, and the others are copies.
         Disposable data is not flushed: it survives a crash of the server, but not of the machine.
@@ -114,7 +114,7 @@ class Postgres:
         return [name for (name,) in self._execute("postgres", query)]
 
     def dump(self, database: str) -> AbstractContextManager[IO[bytes]]:
-        """A consistent copy of a database that is in use. Read it to its end."""
+        """Stream a consistent dump of a database in use. The caller must read all of it."""
         return self._output_of("pg_dump", database, "--format=custom")
 
     def load(self, database: str, file: Path, first_number: int) -> None:

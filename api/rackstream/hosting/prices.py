@@ -78,7 +78,7 @@ async def write_fleet(
             entry = earlier | entry | {"models": models, "templateTokens": max(sizes)}
         upstreams[sale.url] = entry
     if not run.mode.dry_run:
-        # The servers' URLs can contain secrets, and `serve` keeps the folder as it finds it.
+        # The servers' URLs can contain secrets, so the folder must be private.
         config.data.mkdir(mode=0o700, exist_ok=True)
         fleet_file.put_all(config.fleet, quotes.values(), upstreams.values())
 

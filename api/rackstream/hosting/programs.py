@@ -17,7 +17,7 @@ from rackstream.kit.cli.accounts import password_file_of
 from rackstream.kit.processes import Program, is_answering
 
 RESTORED_FILE: Final = "restored"
-"""In the data folder: the Unix second of the last restore."""
+"""A file in the data folder with the Unix second of the last restore."""
 
 _READY_SECONDS: Final = 120.0
 
@@ -100,7 +100,7 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
         settings["transmitter_keystore"] = str(following)
         settings["transmitter_keystore_password_file"] = str(password_file_of(following))
     if (restored := config.data / RESTORED_FILE).exists():
-        # An agent numbers fewer batches than milliseconds pass.
+        # Start above all earlier sequence numbers: an agent signs less than a batch per ms.
         second = int(restored.read_text(encoding="utf-8"))
         settings |= {"restored_at": str(second), "first_sequence": str(int(time.time() * 1_000))}
     if name == "gateway" and "web" in urls:

@@ -20,7 +20,7 @@ _PUBLIC: Final = {
 
 
 def caddyfile(config: Config) -> str:
-    """Raises ConfigurationError if no service is public."""
+    """Build the configuration. Raises ConfigurationError if no service is public."""
     if not config.public_urls:
         raise ConfigurationError(
             f'no service is public: add publicUrl = "https://HOST" to [web], [reporter] or'

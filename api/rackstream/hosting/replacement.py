@@ -73,18 +73,18 @@ _TERMS: Final = {
 }
 
 _FOLLOWERS: Final = {"gateway": ("session",), "owner": ("session", "reporter")}
-"""The keys that are bound to a key, and are replaced with it."""
+"""For each key, the keys that depend on it and are replaced with it."""
 
 _RESTARTING: Final = ("keeper", "admissions", "reporter", "gateway", "owner")
 
 _COLLECTING_SECONDS: Final = 120
 _CHANNELS_CHECKED: Final = 200
 _TRANSFER_GAS: Final = 100_000
-"""Left behind, so that the transfer of all other coins can be paid for."""
+"""Gas that stays in an account to pay for the transfer of its other coins."""
 
 
 async def replace_key(run: Run, config: Config, name: str, to: str | None) -> None:
-    """`to` is the alias of the new owner; by default a new key."""
+    """Replace the named key. `to` is the alias of the new owner; by default a new key."""
     known = {"owner", *config.signers}
     if config.platform is None and "gateway" in known:
         known.add("session")
@@ -92,7 +92,7 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
         raise ConfigurationError(f"{config.path.name} describes no such key", value=name)
     if to is not None:
         await _require_fit(run, config, find_signer(to).address)
-        # What goes to an account whose passphrase is forgotten is lost.
+        # Check the passphrase first: assets sent to a locked account would be lost.
         if keystore := Path(to) if to.endswith(".json") else accounts.keystores().get(to):
             accounts.unlock(to, keystore)
     elif name == "owner" and config.account != _OWN_KEY:
@@ -148,7 +148,7 @@ async def _renew(run: Run, config: Config, name: str) -> None:
         await run.send(Plan.of(payments.step("revoke", key, at, text=f"Revoke the key {key}.")))
         if name == "admissions":
             await _renounce(run, str(old))
-        # A thief may be faster.
+        # A thief may have taken the coins already.
         with suppress(RackstreamError):
             await _sweep(run, str(old), run.address)
     if name == "session":

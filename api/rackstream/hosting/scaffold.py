@@ -71,7 +71,7 @@ class Answers:
 
     @property
     def services(self) -> list[str]:
-        """The first one gets the public URL."""
+        """The services to run. The first one gets the public URL."""
         if self.party != "operator":
             return ["web", "keeper", "admissions"] if self.party == "founder" else ["reporter"]
         names = [*["gateway"] * bool(self.model_servers), "agent", "keeper", "web"]
@@ -80,7 +80,7 @@ class Answers:
 
 @dataclass(frozen=True)
 class _Chain:
-    """`cluster_id` is that of the cluster to operate, or else the next free one."""
+    """Facts from the chain. `cluster_id` is the cluster to operate, or else the next free id."""
 
     chain_id: int
     cluster_id: int
@@ -91,7 +91,7 @@ class _Chain:
 
 
 async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> None:
-    """`path` is absolute. Raises ConfigurationError, InvalidInput, or Unavailable."""
+    """Write the set-up at the absolute `path`. Raises a RackstreamError for a failed check."""
     folder, services = path.parent, answers.services
     chain = await _ask_chain(answers, folder, say)
     api_key = read_text(answers.api_key_file).strip() if answers.api_key_file else None
@@ -214,7 +214,7 @@ def _cluster_lines(answers: Answers, found: Hardware) -> list[str]:
 
 
 def _role_lines(answers: Answers) -> list[str]:
-    """Without a Safe, they are comments for the founder to fill in."""
+    """The section `[roles]`. Without a Safe, its lines are comments to fill in."""
     if answers.party != "founder":
         return []
     start = "" if answers.safe else "# "
@@ -257,7 +257,7 @@ def _service_lines(answers: Answers, found: Hardware | None) -> Iterator[str]:
 
 
 def _free_port(first: int, taken: Sequence[int]) -> int:
-    """The first from `first` on: llama.cpp and vLLM use the same default ports as we do."""
+    """The next free port from `first` on. llama.cpp and vLLM often occupy our default ports."""
     return next(
         port for port in range(first, 2**16) if port not in taken and not is_listening(port)
     )
@@ -266,7 +266,7 @@ def _free_port(first: int, taken: Sequence[int]) -> int:
 def add_profile(
     written: config.Config, earlier: config.Config | None = None, apply_url: str | None = None
 ) -> str:
-    """The name of the profile. It replaces that of the `earlier` file, but no other set-up's."""
+    """Store this set-up's profile and return its name. Other set-ups' profiles are kept."""
     known, profile = profiles.load().by_name, _profile_of(written)
     own = profile, _profile_of(earlier or written)
     stem = written.path.parent.name or "rackstream"

@@ -76,7 +76,7 @@ def serve(config: Config, say: Say) -> None:
 
 
 def _agent_set_up(config: Config) -> tuple[object, ...]:
-    """The agent restarts when one of these changes."""
+    """The agent's configuration, as a value. The agent restarts when it changes."""
     files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
     settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
     return repr(settings), *(file.exists() and file.read_bytes() for file in files)
@@ -84,7 +84,7 @@ def _agent_set_up(config: Config) -> tuple[object, ...]:
 
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Have `serve` stop all services but the agent during the block. It then reads the folder."""
+    """Stop all services but the agent during the block. `serve` then reloads the file."""
     with _locked(config, "pause.lock"), _locked(config, "serve.lock"):
         yield
 
@@ -245,8 +245,8 @@ def _rotate_logs(config: Config) -> None:
 
 
 async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> None:
-    """Return when a command asks for a pause. Reporter and gateway see a new cluster only once its
-    blocks are confirmed."""
+    """Watch the processes until a command requests a pause. Meanwhile, hand the reporter its
+    manifest, and announce the gateway once it sells."""
     urls = programs.urls_of(config)
     measures = "reporter" in urls and config.listed is not None
     submitted, is_starting, refusal = None, "gateway" in urls, ""

@@ -38,7 +38,7 @@ from rackstream.tls import tls_context
 from rackstream.types import Epoch
 
 BACKUP_FILE: Final = "last-backup"
-"""In the data folder: the last backup's Unix second and path."""
+"""A file in the data folder with the last backup's Unix second and path."""
 
 _BACKUP_DAYS: Final = 2
 _REPORT_SECONDS: Final = 900
@@ -54,11 +54,11 @@ _REMEDIES: Final = {
     "role": "`rackstream apply`",
     "faucet": "`rackstream apply`",
 }
-"""By check. For the others, the service's own `check` finds the cause."""
+"""The remedy for each failed readiness check. The default is the service's own `check`."""
 
 
 def platform_of(config: Config) -> Platform:
-    """The deployment, through a client that refuses an old head. The caller closes that."""
+    """Connect with a client that refuses a stuck node. The caller must close the client."""
     record = deployments.load(config.records, config.chain_id)
     say = partial(print, file=sys.stderr)
     client = ChainClient.for_deployment(record, *config.connection.urls, say=say, is_following=True)
@@ -185,7 +185,7 @@ async def _reports(config: Config, platform: Platform, now: int) -> list[Finding
 
 
 async def _income(config: Config, platform: Platform) -> list[Finding]:
-    """The check that holders see. The machine works whatever its result, so it is no problem."""
+    """Show the holders' income check. Its result never fails `status`."""
     if config.listed is None:
         return []
     try:

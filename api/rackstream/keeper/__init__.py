@@ -1,1 +1,1 @@
-"""Does on chain what anybody may do and somebody must: above all, distributes income."""
+"""Sends the transactions that fall due and need no role, above all distributions of income."""

@@ -1,4 +1,4 @@
-"""Everything that a keeper does."""
+"""The list of all kinds of tasks that a keeper does."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def task_finders(
     http: httpx.AsyncClient,
     reporter_urls: Sequence[str],
 ) -> list[TaskFinder]:
-    """The tasks of earlier finders are sent first."""
+    """Create the task finders, in the order in which their tasks are sent."""
     return [
         FinalizeTasks(context),
         SpecTasks(context),

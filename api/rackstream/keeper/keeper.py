@@ -52,8 +52,7 @@ _FOLLOW_SECONDS: Final = 0.5
 
 
 async def poll_each(finders: Sequence[TaskFinder]) -> None:
-    """Let each finder search. One that fails does not keep the later ones from it: the first
-    unexpected error is raised at the end."""
+    """Poll every finder, even if one fails. The first unexpected error is raised at the end."""
     crashes: list[Exception] = []
     for finder in finders:
         try:
@@ -113,7 +112,7 @@ class Keeper:
             max_fee_per_gas=settings.max_fee_per_gas,
             day_limit_wei=settings.day_wei,
         )
-        # By purpose, when a task was first seen to be due: the loop's time, and the clock's.
+        # By purpose: when a task was first seen to be due, in loop time and in clock time.
         self._due_since: dict[str, tuple[float, int]] = {}
         # Fees of mined transactions, which do not change.
         self._costs: dict[Digest, int] = {}
@@ -121,13 +120,14 @@ class Keeper:
         self._is_started = False
 
     async def run(self) -> None:
-        """Work until cancelled. Raises ConfigurationError for what does not pass by itself."""
+        """Work until cancelled. Raises ConfigurationError if retrying cannot help."""
         try:
             await run_service(
                 start=self._start,
                 loops={
                     "tasks": self._run,
-                    # Apart from the tasks: income is distributed even if these are delayed.
+                    # Searches have their own loops, so that a slow one does not delay
+                    # distributions.
                     **{finder.LOOP: partial(self._search, finder.LOOP) for finder in self._finders},
                     **({"directory": self._directory.follow} if self._follows else {}),
                     "health": lambda: watch_health(self.failures, self.metrics),
@@ -182,7 +182,7 @@ class Keeper:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def work(self) -> bool:
-        """One step; whether a transaction is on its way."""
+        """Take one step. Returns whether a transaction is pending."""
         await self._sender.record_outcomes()
         due = [task for finder in self._finders for task in await finder.due()]
         now = asyncio.get_running_loop().time(), self._clock.now()

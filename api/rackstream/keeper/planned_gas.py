@@ -10,7 +10,7 @@ from rackstream.service.transactions.balance import PlannedDay, planned
 _MAX_DISTRIBUTIONS: Final = 24
 
 _DISTRIBUTE_GAS: Final = 132_400
-"""`distribute` in tests/gas/ledger.json."""
+"""The gas of `distribute`, from tests/gas/ledger.json."""
 
 _DISTRIBUTE_BYTES: Final = 150
 

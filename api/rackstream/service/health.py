@@ -19,7 +19,7 @@ from rackstream.service.transactions.balance import BalanceForecaster
 from rackstream.store.database import Database
 
 MIN_FREE_BYTES: Final = 100 * 10**6
-"""PostgreSQL needs some files of 16 MB for its log."""
+"""The free disk space that a service needs. PostgreSQL's log files have 16 MB each."""
 
 _NODE_SECONDS: Final = 3.0
 _PAUSE_SECONDS: Final = 15.0
@@ -42,7 +42,7 @@ async def common_failures(
 
 
 def disk_failure(folder: Path) -> str | None:
-    """None if the folder's disk has room, or the service has no such folder."""
+    """Describe a nearly full disk. Returns None if it has room or the folder does not exist."""
     if folder.exists() and (free := shutil.disk_usage(folder).free) < MIN_FREE_BYTES:
         return f"the disk has {free // 10**6} MB free, and needs {MIN_FREE_BYTES // 10**6} MB"
     return None
@@ -58,7 +58,7 @@ async def _chain_failure(client: ChainClient) -> str | None:
     except RackstreamError as error:
         return error.message
     except TimeoutError:
-        # The request may only wait for a rate limit.
+        # A slow answer may just be waiting for a rate limit.
         if not is_current:
             failure = client.node.failure
             return failure.message if failure else f"the node at {client.node.host} does not answer"

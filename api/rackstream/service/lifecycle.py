@@ -60,7 +60,7 @@ async def supervise(
         try:
             await asyncio.Future()
         finally:
-            # The group would cancel each loop only once.
+            # A TaskGroup cancels each loop only once, and a loop can lose a cancellation.
             await cancel(*tasks)
 
 
@@ -131,7 +131,7 @@ async def watch_nodes(
 ) -> None:
     """Check all nodes periodically until cancelled, and call `then` after each check."""
     while True:
-        # The loops that need a node report if none answers.
+        # Ignore failures here: the loops that need a node report them.
         with suppress(RackstreamError):
             await client.check()
         if then is not None:

@@ -18,7 +18,7 @@ CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 @dataclass(frozen=True)
 class _Requests:
-    """Collects the nodes' own counts when the metrics are read."""
+    """Exports each node's request counter when Prometheus scrapes."""
 
     name: str
     providers: Providers

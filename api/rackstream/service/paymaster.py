@@ -50,13 +50,13 @@ _FIELDS: Final = (
     "factory", "factoryData", "eip7702Auth", "paymaster", "paymasterData", "paymasterAndData",
     "signature",
 )  # fmt: skip
-"""The paymaster gets no other fields, which might be other spellings of the gas limits."""
+"""The fields that the paymaster gets. Any other might be a second spelling of a gas limit."""
 
 _CALLS: Final = "(address,uint256,bytes)[]"
 
 
 class Paymaster:
-    """`context` is the platform's, such as a policy's id. A wallet's own context is dropped."""
+    """The paymaster's proxy. It sends the platform's `context`, and drops the wallet's own."""
 
     def __init__(
         self,
@@ -69,7 +69,7 @@ class Paymaster:
         wallet_wei: int,
         day_wei: int,
     ) -> None:
-        """The database must get its tables from the index."""
+        """The chain index must have created the database's tables."""
         self._platform, self._clock, self._url, self._context = platform, clock, url, context
         self._gas = SponsoredGas(database_url, wallet_wei, day_wei)
         self._http = httpx.AsyncClient(verify=tls_context(), timeout=20)
@@ -110,14 +110,14 @@ class Paymaster:
         await self._require_planned(ticket, operation)
         nonce = f"{entry_point}/{_quantity(operation.get('nonce'), 'nonce')}"
         result = await self._ask(method, [operation, given[1], given[2], self._context])
-        # Stub data counts too: it can be final, or carry a valid signature.
+        # Charge stub data too: it can be final, or carry a valid signature.
         cost = _max_cost(operation, result, entry_point)
         await self._gas.charge(ticket, nonce, cost, self._clock.now())
         return result
 
     async def _require_planned(self, ticket: Ticket, operation: Mapping[str, Any]) -> None:
         wallet, calldata = to_address(ticket.wallet), str(operation.get("callData")).lower()
-        # Wallets can append a mark of their own, which accounts ignore.
+        # Wallets can append a tracking suffix to the calldata, which accounts ignore.
         is_planned = calldata.startswith(tuple(map(to_hex, _spellings(ticket.calls))))
         if not is_planned or str(operation.get("sender")).lower() != wallet.lower():
             raise NotAuthorised("the platform pays only for the calls that its page has planned")
@@ -135,7 +135,7 @@ class Paymaster:
             answer = type(error).__name__
         if isinstance(answer, dict) and isinstance(result := answer.get("result"), dict):
             return result
-        # Only the log gets the paymaster's words, which can quote its URL.
+        # Only log the paymaster's message, because it can quote the secret URL.
         _log.warning("the paymaster has refused", answer=redacted(str(answer))[:500])
         raise UpstreamFault("the platform's paymaster has refused, or did not answer")
 
@@ -168,7 +168,7 @@ def _max_cost(operation: Mapping[str, Any], result: Mapping[str, Any], entry_poi
 
     gas = sum(map(highest, _GAS_LIMITS))
     if entry_point == _ENTRY_POINT_06:
-        # There, this limit also applies to each of the two calls of `postOp`.
+        # In EntryPoint 0.6, this limit also applies to each of the two calls of `postOp`.
         gas += 2 * highest("verificationGasLimit")
     return min(gas * highest("maxFeePerGas"), 2**255)
 

@@ -45,4 +45,4 @@ class AccessSettings(FinalitySettings):
     """Folder in which it remembers what is open."""
 
     poll_ms: int = Field(5_000, ge=10, le=60_000)
-    """Milliseconds between two looks at the leases."""
+    """Milliseconds between two polls of the leases."""

@@ -69,7 +69,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """Folder of the outbox. It must survive restarts and belong to this agent alone."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """system, or chain for the time of the newest block."""
+    """The source of the time: system, or chain for the time of the newest block."""
 
     rpc_url: str | None = None
     """URL of the chain's node, for PLATFORM_URL and for the chain's clock."""
@@ -117,7 +117,7 @@ class AgentSettings(DirectorySettings, KeySettings):
     """The part of the trace's GPUs that this agent replays, counted from 0."""
 
     partitions: int = Field(1, ge=1, le=100_000)
-    """Into how many parts the trace's GPUs are divided."""
+    """The number of parts into which the trace's GPUs are divided."""
 
     idle_watts: int = Field(100, ge=0, le=100_000)
     """Power of an idle GPU in a trace, whose energy is modelled linearly."""

@@ -45,13 +45,13 @@ class ClientSettings(KeySettings):
 
     @property
     def has_only_api_key(self) -> bool:
-        """Whether an API key is all that is known of payer and gateway."""
+        """Whether the settings have an API key, and no other key, payer or gateway."""
         others = (self.key, self.keystore, self.payer, self.gateway)
         return self.api_key is not None and all(one is None for one in others)
 
 
 class PayerSettings(ClientSettings):
-    """The client's settings unless it has an API key alone."""
+    """The client's settings for commands that need the chain and the gateway's account."""
 
     gateway: Account
     chain_id: int = Field(ge=1, le=UINT64_MAX)

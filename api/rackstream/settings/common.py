@@ -114,10 +114,10 @@ def _switch_overs(value: Any) -> Any:
 
 
 NodeUrls = Annotated[tuple[str, ...], NoDecode, BeforeValidator(_nodes)]
-"""Separated by commas."""
+"""A list of URLs, separated by commas."""
 
 Origins = Annotated[tuple[str, ...], NoDecode, BeforeValidator(_origins)]
-"""Separated by commas."""
+"""A list of web origins, separated by commas."""
 
 RecordFolder = Annotated[Path, BeforeValidator(_folder)]
 """Folder of the deployment records."""
@@ -166,7 +166,7 @@ class FollowerSettings(ChainSettings):
     """URLs of the chain's nodes, separated by commas. The first that works is used."""
 
     clock: ClockKind = ClockKind.SYSTEM
-    """system, or chain for the time of the newest block."""
+    """The source of the time: system, or chain for the time of the newest block."""
 
     @property
     def uses_chain_clock(self) -> bool:
@@ -246,13 +246,12 @@ class FinalitySettings(FollowerSettings):
     """Settings of a service that reads only final blocks."""
 
     confirmations: int | None = Field(None, ge=0, le=1_000)
-    """Blocks after a transaction's block until it counts. Default: 0 on the local chain; on
-    others the blocks of 24 seconds, and at least 12.
-    """
+    """Blocks to wait until a transaction counts as final. Default: 0 on the local chain; on others,
+    the blocks of 24 seconds, and at least 12."""
 
     @property
     def depth(self) -> int | None:
-        """Blocks after a transaction's block until it counts; None if the block time decides."""
+        """The confirmations to wait for; None if they follow from the measured block time."""
         if self.confirmations is None and self.chain_id == LOCAL_CHAIN_ID:
             return 0
         return self.confirmations

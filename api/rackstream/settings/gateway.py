@@ -14,7 +14,7 @@ from rackstream.settings.common import BookkeepingSettings, Origins, variables
 from rackstream.types import Address
 
 _ETHER_CHAINS: Final = frozenset({1, 10, 8_453, 42_161})
-"""Ethereum, Optimism, Base, Arbitrum. Coins of test networks are free."""
+"""Ethereum, Optimism, Base and Arbitrum, where gas costs real ether."""
 
 _ETHER_USD: Final = 5_000
 """The assumed price of ether. It is high on purpose."""
@@ -61,9 +61,8 @@ class GatewaySettings(BookkeepingSettings):
     """
 
     collect_within_s: int = Field(86_400, ge=1, le=30 * 86_400)
-    """Seconds after which a charge is collected even if the amount is below the minimum, unless its
-    gas costs more. So are charges whose session key or lock expires.
-    """
+    """Seconds after which a charge is collected even below the minimum amount, unless its gas costs
+    more. Charges whose session key or lock is about to expire are collected too."""
 
     x402_least_usd6: int | None = Field(None, ge=0, le=10**12)
     """Minimum price of a request that can be paid by x402, in 10⁻⁶ dollars. Default: what the gas
@@ -118,7 +117,7 @@ class GatewaySettings(BookkeepingSettings):
     """Timeout between two parts of a model server's answer, in seconds."""
 
     queue_length: int = Field(256, ge=0, le=10_000)
-    """Maximum paid requests that wait for a server's slot. 0: none waits."""
+    """Maximum number of paid requests that wait for a model server. 0: no queue."""
 
     queue_s: float = Field(300.0, gt=0, le=540)
     """Timeout for waiting for a slot, in seconds."""

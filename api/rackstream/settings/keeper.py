@@ -11,7 +11,7 @@ from rackstream.types import MAX_REPORTERS
 
 
 class KeeperSettings(DirectorySettings, ServiceSettings):
-    """Distributes income, settles leases, and does what else is due on chain.
+    """Distributes income, settles leases, and sends the other transactions that fall due.
 
     Anybody can run a keeper; several share the work. It needs the key of an account that pays for
     gas; this account needs no role.
@@ -41,7 +41,7 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     """
 
     least_coverage_bps: int = Field(12_500, ge=0, le=1_000_000)
-    """It warns if a cluster's debt service coverage (DSCR) is below this, in 1/10,000."""
+    """The keeper warns if a cluster's debt service coverage (DSCR) is below this, in 1/10,000."""
 
     close_any_auction: bool = False
     """Also close an auction far below the cluster's book value, or while income is paused."""

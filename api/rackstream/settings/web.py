@@ -17,7 +17,7 @@ from rackstream.settings.common import (
 )
 
 _PublicUrl = Annotated[str, Field(pattern=r"^https?://[\w.:\[\]-]+([/?#]\S*)?$")]
-"""Pages show it, so it cannot contain a password."""
+"""A URL that pages show to visitors, so it cannot contain a password."""
 
 
 def _split(value: object) -> object:

@@ -55,7 +55,7 @@ _VITALS = (
 )
 """The fields of `Vitals`, in order, each with its names in different versions of DCGM."""
 _FIRST_BLANK = 0x7FFFFFF0
-"""DCGM's numbers for "no value" begin here."""
+"""DCGM uses numbers from this one up to mean "no value"."""
 _UNITS = {
     **{name: Unit(Decimal(1), _FIRST_BLANK - 1) for names in _VITALS for name in names},
     _BUSY: PERCENT,

@@ -21,8 +21,8 @@ MAX_BYTES = 16 * 1024 * 1024
 TIMEOUT_SECONDS = 5.0
 
 STALE_SECONDS = 300.0
-"""A GPU whose energy counter stands still for this long has no readings. An exporter shows the last
-values for ever if its driver hangs, but a working GPU always uses energy."""
+"""A GPU counts as unreadable if its energy counter has not moved for this long. An exporter repeats
+its last values for ever if the driver hangs, but a working GPU always uses energy."""
 
 _SHOWN_CHARS = 300
 
@@ -138,7 +138,7 @@ class ExporterMeter:
         return Readings(gpus, missing)
 
     async def release(self) -> None:
-        """The exporters have the GPUs open, not this process."""
+        """Do nothing: the exporters have the GPUs open, not this process."""
 
     async def close(self) -> None:
         await self._client.aclose()
@@ -193,7 +193,7 @@ class ExporterMeter:
 
 
 async def _together(readings: Iterable[Awaitable[Readings]]) -> Readings:
-    """All readings in one. A GPU that two exporters show counts once."""
+    """Merge the exporters' readings. A GPU that two exporters show counts once."""
     parts = await asyncio.gather(*readings)
     gpus = {gpu.uuid: gpu for part in reversed(parts) for gpu in part.gpus}
     missing = tuple(message for part in parts for message in part.missing)

@@ -63,7 +63,7 @@ class Meter(Protocol):
         """Close the GPUs, so that they can be reset. The next reading opens them again."""
 
     async def close(self) -> None:
-        """Close everything."""
+        """Close the meter for good."""
 
 
 class _GpuState:
@@ -85,7 +85,7 @@ class _GpuState:
         self.readings = 0
         self.xid = 0
         self._sickness = sickness
-        # The first sample decides: a counter and an integral have different starting points.
+        # The first sample fixes the energy source: counter and integral start at different values.
         self._is_integrated: bool | None = None
         self._counter_mj: int | None = None
         self._integrated_half_uj = 0

@@ -1,4 +1,4 @@
-"""Adds the chips' PDIs to the names of a meter that does not know them."""
+"""Appends each chip's device id (PDI) to its GPU's name, for meters that cannot read it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from rackstream.domain.attestation.promise import split_name
 
 
 class NamedChips:
-    """A `Meter`. `names` are as in the manifest; other GPUs keep their UUID."""
+    """A `Meter` that renames GPUs to their `names` in the manifest. Others keep their UUID."""
 
     def __init__(self, meter: Meter, names: Iterable[str]) -> None:
         self._meter = meter

@@ -45,7 +45,8 @@ _RESET_REQUIRED = 16
 
 @dataclass(slots=True)
 class _GpuHistory:
-    """The state of a GPU that outlasts the closing of NVML. `xid` is not in a reading yet."""
+    """The state of a GPU that survives closing NVML. `xid` is an error that was not reported
+    yet."""
 
     needs_power: bool = False
     xid: int = 0
@@ -71,7 +72,7 @@ class _Gpu:
         self._needs_reset = False
 
     def read(self) -> Reading | None:
-        """None if this container may not use the GPU. Raises NVMLError if it cannot be read."""
+        """Read the GPU, or return None if this container may not use it. Raises NVMLError."""
         if self._handle is None and not self._open():
             return None
         nvml, handle, state = self._nvml, self._handle, self._histories[self._uuid]
@@ -86,7 +87,7 @@ class _Gpu:
                 ) from None
             raise
         energy_mj = self._ask(nvml.nvmlDeviceGetTotalEnergyConsumption)
-        # Once the power may be integrated, it is needed even if the counter starts to work.
+        # Once power was used for energy, keep reading it, even if the counter starts to work.
         state.needs_power |= not energy_mj
         power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage) if state.needs_power else None
         busy_bps = busy_percent * (BPS // 100)
@@ -144,7 +145,7 @@ class _Gpu:
         return True
 
     def _ask(self, function: Callable[..., Any], *arguments: object) -> Any:
-        """A value that not every GPU has, or None."""
+        """Query an optional value. Returns None if this GPU does not have it."""
         try:
             return function(self._handle, *arguments)
         except self._nvml.NVMLError as error:
@@ -173,7 +174,7 @@ class NvmlMeter:
         reopen_seconds: float = REOPEN_SECONDS,
         with_pdi: bool = False,
     ) -> None:
-        """`with_pdi`: end each GPU's name in its chip's PDI."""
+        """With `with_pdi`, each GPU's name ends in its chip's device id (PDI)."""
         self._with_pdi = with_pdi
         self._nvml = nvml
         self._deadline_seconds = deadline_seconds
@@ -225,7 +226,7 @@ class NvmlMeter:
             gpu.has_failed = True
             return f"{gpu.name}: {error}"
         if reading is not None:
-            # Only now: a reading that misses its deadline is discarded, but its error must stay.
+            # Clear the error only now: a reading that missed its deadline must not lose it.
             self._histories[reading.uuid].xid = 0
         return reading
 

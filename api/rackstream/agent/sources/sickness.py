@@ -94,11 +94,11 @@ class _Memory:
 
 
 _STORED: Final = TypeAdapter(tuple[int, _Memory])
-"""A GPU's file: its energy counter and its memory."""
+"""The format of a GPU's file: its energy counter and its `_Memory`."""
 
 
 def gravest_event(earlier: int, later: int) -> int:
-    """The one of two XID errors that matters more for a GPU's health."""
+    """Return the more serious of two XID errors."""
     ranked = sorted(
         (earlier, later),
         key=lambda xid: (xid in _RESET_XIDS, xid in _NVLINK_XIDS, xid == _CONTAINED_XID),
@@ -160,7 +160,7 @@ class SicknessWatch:
         return reduce(xids.graver_xid, (_code_of(shown_xid, vitals), memory.held_xid, *present))
 
     def _with_error(self, xid: int, vitals: Vitals, energy_mj: int | None) -> _Memory:
-        """The memory after a reading's error. A reset shows in an energy counter that falls."""
+        """Update the memory with a reading's error. A falling energy counter means a reset."""
         memory = replace(self._memory, shown_xid=xid)
         if energy_mj is not None:
             before_mj, self._energy_mj = self._energy_mj, energy_mj

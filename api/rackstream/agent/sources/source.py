@@ -53,4 +53,4 @@ class Source(Protocol):
         """Close the GPUs, so that they can be reset. The next `collect` opens them again."""
 
     async def close(self) -> None:
-        """Close everything."""
+        """Close the source for good."""

@@ -29,7 +29,7 @@ class DecodedEvent:
 
     @property
     def position(self) -> tuple[int, int]:
-        """Orders events by time."""
+        """A sort key that orders events as the chain does."""
         return self.log.block_number, self.log.index
 
 
@@ -45,7 +45,6 @@ class Contract:
         self.abi: ContractAbi = contract_abi(abi or self.ABI)
 
     def encode(self, function: str, *arguments: object) -> bytes:
-        """Calldata for a function."""
         return self.abi.functions[function].encode(arguments)
 
     def step(self, function: str, *arguments: object, text: str) -> Step:

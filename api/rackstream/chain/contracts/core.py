@@ -115,7 +115,6 @@ class MetricsOracle(Contract):
     def encode_post_report(
         self, header: ReportHeader, figures: Sequence[int], signatures: bytes
     ) -> bytes:
-        """Calldata of `postReport`."""
         return self.encode("postReport", astuple(header), list(figures), signatures)
 
     async def finalizable(self, cluster_id: int, limit: int, *, block: At = "latest") -> int:
@@ -123,7 +122,6 @@ class MetricsOracle(Contract):
         return int(await self.read("finalize", cluster_id, limit, block=block))
 
     def encode_finalize(self, cluster_id: int, limit: int) -> bytes:
-        """Calldata of `finalize`."""
         return self.encode("finalize", cluster_id, limit)
 
     async def posted_call(self, tx_hash: bytes) -> PostedCall | None:
@@ -200,11 +198,9 @@ class ClusterShare(Contract):
         return int(self.abi.functions["claimFor"].decode(answer)[0])
 
     def encode_claim_for(self, owner: Address) -> bytes:
-        """Calldata of `claimFor`."""
         return self.encode("claimFor", owner)
 
     def encode_set_payee(self, payee: Address) -> bytes:
-        """Calldata of `setPayee`."""
         return self.encode("setPayee", payee)
 
 
@@ -239,9 +235,8 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """The final operating cost, rounded down; and the total with the maximum cost since then,
-        rounded up.
-        """
+        """The final running cost, rounded down, and that plus the maximum cost since, rounded
+        up."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 

@@ -67,11 +67,9 @@ class InferencePayments(Contract):
         return int(await self.read("royaltyOwedUsd6", pay_to, block=block))
 
     def encode_collect(self, vouchers: bytes, works: Sequence[Work], root: bytes) -> bytes:
-        """Calldata of `collect`."""
         return self.encode("collect", vouchers, list(works), root)
 
     def encode_refund(self, refund: RefundAuthorization, signature: bytes) -> bytes:
-        """Calldata of `refundWithAuthorization`."""
         return self.encode(
             "refundWithAuthorization",
             refund.gateway,
@@ -84,7 +82,6 @@ class InferencePayments(Contract):
         )
 
     def encode_lock(self, lock: Lock) -> bytes:
-        """Calldata of `lock`."""
         return self.encode(
             "lock", lock.payer, lock.key, lock.cover_usd6, lock.until, lock.signature
         )
@@ -119,11 +116,9 @@ class X402Settler(Contract):
     def encode_settle(
         self, work: Work, payments: bytes, credits: Sequence[int], root: bytes
     ) -> bytes:
-        """Calldata of `settle`."""
         return self.encode("settle", work, payments, list(credits), root)
 
     def encode_settle_ahead(self, work: Work, payments: bytes) -> bytes:
-        """Calldata of `settleAhead`."""
         return self.encode("settleAhead", work, payments)
 
     async def would_settle(self, cluster_id: ClusterId, payment: bytes, *, sender: Address) -> int:
@@ -136,7 +131,6 @@ class X402Settler(Contract):
     def encode_allocate(
         self, work: Work, entries: Sequence[int], credits: Sequence[int], root: bytes
     ) -> bytes:
-        """Calldata of `allocate`."""
         return self.encode("allocate", work, list(entries), list(credits), root)
 
     def credits_in(self, calldata: bytes) -> Sequence[int] | None:

@@ -62,7 +62,7 @@ _PARALLEL: Final = 4
 
 
 def file_url(url: str) -> str:
-    """The URL of the platform file, given that or the platform's address."""
+    """Append the platform file's path to a platform's bare address."""
     return url if urlsplit(url).path.strip("/") else url.rstrip("/") + PATH
 
 
@@ -167,7 +167,7 @@ class Directory:
             raise PeerUnavailable(host_of(self.url), reason_of(error)) from error
 
     def _parse(self, content: bytes) -> list[Announcement]:
-        """Skips malformed entries, such as the services of a later release."""
+        """Parse a platform file. Malformed entries, such as a later release's, are skipped."""
         document = parse_object(parse_json(content, "the platform file"), "the platform file")
         found = []
         for entry in parse_list(document.get("services", []), "services")[: 3 * MAX_ENTRIES]:

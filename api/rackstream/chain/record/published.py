@@ -33,7 +33,7 @@ from rackstream.errors import ConfigurationError, DeploymentMalformed, Deploymen
 from rackstream.redaction import host_of
 
 MAX_BYTES: Final = 16 * 1024 * 1024
-"""Room for the shares of 20,000 clusters."""
+"""The size limit of a record, enough for the shares of 20,000 clusters."""
 
 MAX_SECONDS: Final = 60
 """The time limit of the whole download."""
@@ -101,7 +101,7 @@ def _load(folder: Path, chain_id: int) -> Deployment | None:
 
 
 def download(url: str) -> bytes:
-    """Raises httpx.HTTPError, ConfigurationError for a URL without TLS, DeploymentMalformed."""
+    """Download over TLS. Raises httpx.HTTPError, ConfigurationError or DeploymentMalformed."""
     body = bytearray()
     deadline = time.monotonic() + MAX_SECONDS
     with (

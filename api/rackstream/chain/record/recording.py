@@ -125,7 +125,7 @@ def created_address(deployer: Address, nonce: int) -> Address:
 
 
 def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:
-    """Contracts that a new one can be: those of this deployment first, then of any release."""
+    """The contracts to match new code against: this deployment's first, then all releases'."""
     yield from platform.releases.by_name().items()
     for release in map(contract_releases.load, reversed(contract_releases.finished())):
         yield from ((name, release) for name in release.contracts)

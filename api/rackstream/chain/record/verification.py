@@ -161,7 +161,7 @@ async def past_transaction(
 
 
 def hash_of(code: bytes) -> str:
-    """A hash as records write it."""
+    """Hash code, in the hex format of deployment records."""
     return to_hex(keccak256(code))
 
 

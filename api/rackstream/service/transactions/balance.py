@@ -38,14 +38,15 @@ _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
-"""With less, a service is not ready: a node demands more than a transaction then costs."""
+"""A service with gas for fewer days is not ready, because nodes demand more than the actual
+cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0
 _EMPTY_SECONDS: Final = 5.0
 
 _SIGNATURE_BYTES: Final = 67
-"""The size of a transaction's signature in RLP. The fee for L1 is asked without it."""
+"""The size of a signature in RLP. The L1 fee is queried for an unsigned transaction."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +60,7 @@ class PlannedDay:
 
 
 def planned(transactions: int, gas_each: int, bytes_each: int) -> GasUse:
-    """Planned transactions, with an example of random bytes, which compress as badly as any."""
+    """Plan these transactions. Their sample data is random, the worst case for compression."""
     return GasUse(transactions, transactions * gas_each, shake_128(b"").digest(bytes_each))
 
 
@@ -113,7 +114,7 @@ class BalanceForecaster:
         self.failure: str | None = None
         """Set by `watch_balance` while the account cannot pay for transactions."""
         self.is_doubted = asyncio.Event()
-        """Set it to have the balance read now."""
+        """Set this event to have the balance read immediately."""
 
     async def forecast(self, now_ms: int) -> Forecast:
         """Read balance, history and prices. Raises Unavailable or ChainError."""

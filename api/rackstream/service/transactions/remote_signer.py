@@ -51,7 +51,7 @@ _TYPED_DATA_METHODS: Final = (_STRING_METHOD, "eth_signTypedData_v4")
 
 
 class SignerUnavailable(Unavailable):
-    """Contains only the signer's host: the URL may contain a password."""
+    """The signer does not answer. The message has only its host: the URL may contain a password."""
 
     code = "signer-unavailable"
 
@@ -60,7 +60,7 @@ class SignerUnavailable(Unavailable):
 
 
 class SignerRefused(Unavailable):
-    """Temporary, because its operator may allow the signature or add the key at any time."""
+    """The signer refused. This is temporary: its operator may allow the signature at any time."""
 
     code = "signer-refused"
 
@@ -70,7 +70,7 @@ class SignerRefused(Unavailable):
 
 
 class SignerUntrue(Unavailable):
-    """Its response is discarded, and the signature is requested again."""
+    """The signer's answer does not match the request. The signature is requested again."""
 
     code = "signer-untrue"
 
@@ -253,7 +253,7 @@ def _tls(certificate_file: Path | None) -> ssl.SSLContext:
 
 
 def _refuse_password() -> str:
-    """Called for an encrypted key, instead of a question on the terminal."""
+    """Refuse an encrypted key, so that OpenSSL does not ask for its password on the terminal."""
     raise ValueError("the private key has a password")
 
 

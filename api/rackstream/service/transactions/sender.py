@@ -67,7 +67,7 @@ class Call:
     to: Address
     data: bytes
     is_once: bool = False
-    """It would succeed twice, so it is signed again only after the earlier attempts have failed."""
+    """Whether the call would succeed twice. If so, it is signed again only after a failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,8 +174,8 @@ class Sender:
             await self._record_outcome(transaction)
 
     async def _record_outcome(self, transaction: StoredTransaction) -> None:
-        # Without a receipt, it is displaced only if its nonce was used in a block that every node
-        # had before.
+        # A transaction without a receipt counts as displaced only if its nonce was used in a block
+        # that all nodes already had.
         is_used = transaction.nonce < await self.client.settled_nonce(transaction.sender)
         was_mined = transaction.block_hash is not None
         receipt = await self.client.receipt(transaction.hash, is_expected=was_mined)
@@ -236,7 +236,7 @@ class Sender:
                 _replacement_fee(waiting.max_fee, fees.max_fee),
                 _replacement_fee(waiting.max_priority_fee, fees.max_priority_fee),
             )
-        # If the nonce is too low, it was used, and the next step will read the new one.
+        # "Nonce too low" means that the nonce was used. The next step reads the new one.
         is_used = refusal is Refusal.NONCE_TOO_LOW
         if fees is None or fees.max_fee > self.max_fee_per_gas or is_used:
             await self._send(waiting)

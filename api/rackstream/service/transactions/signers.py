@@ -63,7 +63,7 @@ class LocalSigner:
         return sign_transaction(self._signer, transaction)
 
     async def check(self) -> None:
-        """Always available."""
+        """Do nothing: a local key is always available."""
 
     async def close(self) -> None:
         """Nothing to close."""

@@ -23,7 +23,7 @@ _TYPES: Final = {
 
 
 def anthropic_status(status: int) -> int:
-    """Anthropic answers 400 to every invalid request."""
+    """Map a status to Anthropic's, which is 400 for every invalid request."""
     return 400 if status == 422 else status
 
 

@@ -22,7 +22,7 @@ def post_directly(app: FastAPI, endpoints: Endpoints) -> None:
 
 
 class _Headers(Headers):
-    """Finds a header, or that it is missing, without a search and an exception."""
+    """Request headers with a fast lookup, which raises no exception for a missing header."""
 
     def __init__(self, scope: Scope) -> None:
         super().__init__(scope=scope)
@@ -60,6 +60,7 @@ class _DirectRoutes:
             if kind is Exception:
                 raise
             response = await handlers[kind](request, error)
-            # An error may be raised again for another request, and would collect tracebacks.
+            # Clear the traceback: an error that is raised again for each request would collect
+            # them.
             error.__traceback__ = None
         await response(scope, receive, send)

@@ -53,8 +53,8 @@ _log = structlog.get_logger(__name__)
 
 MEDIA_TYPE: Final = "application/problem+json"
 
-# The first match counts. An invalid signature is an error in the content (422), which trying again
-# cannot fix. A valid key without the right may get it later (403).
+# The first match counts. An invalid signature gets 422, since a retry cannot fix it. A valid key
+# without permission gets 403, since it may be granted later.
 _STATUS: Final[Sequence[tuple[type[RackstreamError], HTTPStatus]]] = (
     (Malformed, HTTPStatus.BAD_REQUEST),
     (Oversized, HTTPStatus.REQUEST_ENTITY_TOO_LARGE),
@@ -75,7 +75,7 @@ _STATUS: Final[Sequence[tuple[type[RackstreamError], HTTPStatus]]] = (
 
 _RETRY_AFTER_SECONDS: Final = 1
 
-# The same request would fail again, after the same work.
+# Errors that clients must not retry: the request would fail again, after the same work.
 _FINAL: Final = (Conflict, ContractReverted, UpstreamFault)
 
 _MAX_VALUE_CHARS: Final = 1_000

@@ -28,7 +28,7 @@ from rackstream.service.web.problems import problem
 from rackstream.service.web.request_log import PROBES
 
 BURST_SECONDS: Final = 10
-"""The allowance holds as much as refills in this time."""
+"""A full allowance equals this many seconds of refills."""
 
 _UNPAID: Final = "rackstream_unpaid"
 

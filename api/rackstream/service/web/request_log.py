@@ -122,5 +122,5 @@ class RequestLog:
 
 
 def _new_id() -> str:
-    """An id is no secret, so it needs no system call."""
+    """Create a request id. It is no secret, so a fast random source suffices."""
     return random.randbytes(16).hex()  # noqa: S311

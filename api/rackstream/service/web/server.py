@@ -32,12 +32,11 @@ _log = structlog.get_logger(__name__)
 PATIENCE_SECONDS: Final = 30.0
 
 _IDLE_PART: Final = 5 / 6
-"""An idle connection is closed after this part of the time limit. HTTP clients drop theirs after
-some 5 s: a server that closes first does so just when the next request is sent.
-"""
+"""An idle connection is closed after this fraction of the time limit. That is well above the 5 s
+after which HTTP clients drop theirs, so it rarely meets a new request."""
 
 CLOSED: Final = "rackstream_closed"
-"""The key in a request's scope of a future that is done when the connection is closed."""
+"""The scope's key of a future that is done when the connection is closed."""
 
 UPGRADE: Final = "rackstream_upgrade"
 """The key of an async function in the scope of a request that asks for another protocol. The
@@ -58,10 +57,9 @@ class Upgraded(Protocol):
 
 
 def disconnected(request: Request) -> Awaitable[None]:
-    """Done when the client has closed the connection. The body must have been read.
+    """Return a future that is done when the client disconnects. Read the body first.
 
-    A future that this returns belongs to the connection, and must not be cancelled. It spares each
-    request a task.
+    The future belongs to the connection, and must not be cancelled. It saves a task per request.
     """
     closed: asyncio.Future[None] | None = request.scope.get(CLOSED)
     return _receive_until_disconnected(request) if closed is None else closed
@@ -182,7 +180,7 @@ class _TimedProtocol(HttpToolsProtocol):
         _cancel(self._write_timer)
 
     def _expect_request(self) -> None:
-        """All requests of a connection share a timer, which is cheaper than two for each."""
+        """Start the timeout. A connection's requests share one timer, which is cheaper."""
         self._request_due_at = self.loop.time() + self.patience_seconds
         if self._request_timer is None:
             self._check_request()
