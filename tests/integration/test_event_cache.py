@@ -2,6 +2,7 @@
 
 import random
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -96,6 +97,26 @@ async def test_read__any_filters_and_ranges__gives_the_nodes_events(read):
         options = {"first": first, "last": last, "is_newest_first": draw.random() < 0.5}
         events += len((await read(*addresses, topics=topics, **options))[0])
     assert events > 40
+
+
+@pytest.mark.parametrize("has_old_states", [True, False])
+async def test_read__new_contract__skips_the_blocks_before_it(
+    read, node, monkeypatch, has_old_states
+):
+    monkeypatch.setattr(event_cache, "_SEARCH_BLOCKS", 500)
+    if not has_old_states:
+        monkeypatch.setattr(ChainClient, "code_at", AsyncMock(return_value=b""))
+    new = "0x" + "5" * 40
+    node.rpc("evm_mine")
+    node.rpc("anvil_setCode", new, EMITTER)
+    emit(node, new, *TOPICS)
+    mine(node, 400)
+    await read(ORACLE)
+
+    events, requests = await read(new)
+
+    assert len(events) == 1
+    assert (requests <= 8) == has_old_states
 
 
 async def test_read__after_a_first_reading__asks_only_for_young_blocks(read, node):

@@ -36,6 +36,9 @@ _ALIGNED_BLOCKS: Final = 256
 _PAGE_BLOCKS: Final = 50_000
 """The most blocks whose events are loaded into memory at once."""
 
+_SEARCH_BLOCKS: Final = 20_000
+"""From this many blocks on, finding a contract's creation is cheaper than reading them all."""
+
 _QUIET_REQUESTS: Final = 20
 _PROGRESS_SECONDS: Final = 5.0
 
@@ -180,9 +183,32 @@ class EventCache:
         # Readers that wait for their turn get their events from the same requests.
         self._known |= dict.fromkeys(wanted.addresses)
         async with self._turn:
+            await self._skip_until_creation(wanted.addresses, first, last)
             while (found := self._load(wanted, first, last, is_newest_first)) is None:
                 await self._fetch(wanted.addresses, first, last, is_newest_first)
             return found
+
+    async def _skip_until_creation(
+        self, addresses: Sequence[Address], first: int, last: int
+    ) -> None:
+        """Mark the blocks before a new contract's creation as read, if the node has old states.
+        Otherwise each new cluster would cost another reading of the whole history."""
+        client, database = self._client, self._database
+        seen = {address for (address,) in database.execute("SELECT DISTINCT address FROM spans")}
+        new = set(addresses) - seen
+        if not seen or last - first < _SEARCH_BLOCKS * len(new):
+            return
+        for address in new:
+            absent, present = first - 1, last + 1
+            with suppress(NodeRefused, Unavailable):
+                while present - absent > 1:
+                    middle = (absent + present) // 2
+                    has_code = await client.code_at(address, middle)
+                    absent, present = (absent, middle) if has_code else (middle, present)
+                # A node that has deleted the block's state may answer that no code exists.
+                if absent >= first and await client.code_at(self._origin, absent):
+                    with database:
+                        database.execute("REPLACE INTO spans VALUES (?, 0, ?)", [address, absent])
 
     def _spans_at(self, block: int) -> dict[Address, tuple[int, int]]:
         query = "SELECT address, first, last FROM spans WHERE ? BETWEEN first AND last"
