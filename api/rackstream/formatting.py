@@ -58,7 +58,7 @@ def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
     The running sums are rounded, so each result is less than a cent from its exact amount.
     """
     cent = UNIT // 100
-    sums = [one // cent * cent for one in accumulate(amounts_usd6, initial=0)]
+    sums = [total // cent * cent for total in accumulate(amounts_usd6, initial=0)]
     return [after - before for before, after in pairwise(sums)]
 
 

@@ -84,7 +84,7 @@ def _redacted(value: Any) -> Any:
     if isinstance(value, str):
         return redacted(value)
     if isinstance(value, Mapping):
-        return {name: _redacted(one) for name, one in value.items()}
+        return {name: _redacted(item) for name, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_redacted(one) for one in value]
+        return [_redacted(item) for item in value]
     return redacted(repr(value))

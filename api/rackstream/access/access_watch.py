@@ -69,5 +69,5 @@ class AccessWatch:
         _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=block)
         if last_epoch:
             end = Epoch(last_epoch + 1)
-            leases = [replace(one, until_epoch=min(one.until_epoch, end)) for one in leases]
+            leases = [replace(lease, until_epoch=min(lease.until_epoch, end)) for lease in leases]
         self._leases, self._block = leases, block

@@ -58,7 +58,7 @@ class HookRunner:
             grant = wanted.get(lease_id)
             if grant is None or grant.holder != before.holder:
                 await self._close(before)
-            elif (kept := tuple(one for one in before.gpus if one in grant.gpus)) != before.gpus:
+            elif (kept := tuple(gpu for gpu in before.gpus if gpu in grant.gpus)) != before.gpus:
                 await self._open(grant.model_copy(update={"gpus": kept}))
         for grant in wanted.values():
             if self._confirmed.get(grant.lease_id) != grant and not self._is_blocked(grant):
@@ -91,7 +91,7 @@ class HookRunner:
     async def _close(self, grant: AccessGrant) -> None:
         self._confirmed.pop(grant.lease_id, None)
         if await self._call("close", grant):
-            self._store({id_: one for id_, one in self.opened.items() if id_ != grant.lease_id})
+            self._store({id_: gpu for id_, gpu in self.opened.items() if id_ != grant.lease_id})
 
     def _store(self, grants: dict[int, AccessGrant]) -> None:
         replacement = self._path.with_suffix(".new")

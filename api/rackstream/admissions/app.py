@@ -174,11 +174,13 @@ async def get_applications(
 ) -> list[ApplicationModel]:
     """`since` is a Unix second. A pending application with an `investorId` is a renewal."""
     service, models = _service(request), []
-    for one in await service.store.find(kind="admission", since=since, state=state):
+    for found in await service.store.find(kind="admission", since=since, state=state):
         known = (
-            None if one.investor_id else await service.platform.identity.attestation_of(one.wallet)
+            None
+            if found.investor_id
+            else await service.platform.identity.attestation_of(found.wallet)
         )
-        models.append(ApplicationModel.from_record(one, investor_id=(known or one).investor_id))
+        models.append(ApplicationModel.from_record(found, investor_id=(known or found).investor_id))
     return models
 
 

@@ -139,11 +139,11 @@ class Decisions:
         if known and known.investor_id != investor_id:
             raise Conflict(f"this wallet belongs to investor {to_hex(known.investor_id)} for good")
         wallets = await identity.wallets_of(investor_id, block=block.number)
-        attested = [await identity.attestation_of(one, block=block.number) for one in wallets]
+        attested = [await identity.attestation_of(wallet, block=block.number) for wallet in wallets]
         revoked_at = await identity.read("investorRevokedAt", investor_id, block=block.number)
         # A revocation sets `expires_at` to 0.
         is_revoked = bool(revoked_at or wallets) and not any(
-            one and one.expires_at for one in attested
+            entry and entry.expires_at for entry in attested
         )
         if (is_revoked or (known and not known.expires_at)) and not approval.reinstate:
             raise Conflict("this investor or wallet was revoked: admit it again with --reinstate")
@@ -193,7 +193,10 @@ class Decisions:
             raise Conflict("this loan wallet is already admitted")
         # Reading in this order cannot miss a wallet that is admitted meanwhile.
         unsent = await self._store.find(investor_id=own.investor_id, state="approved")
-        wallets = {*(one.recipient for one in unsent), *await identity.wallets_of(own.investor_id)}
+        wallets = {
+            *(item.recipient for item in unsent),
+            *await identity.wallets_of(own.investor_id),
+        }
         if wallet not in wallets and len(wallets) >= _MAX_WALLETS:
             raise Conflict(f"you have {len(wallets)} wallets: only your KYC provider can add more")
         return replace(

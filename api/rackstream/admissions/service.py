@@ -200,13 +200,13 @@ class Admissions:
         # Read after the simulation, which also fails if the transaction has just been mined.
         await self._sender.refresh_outcomes(purpose)
         sent = await self._transactions.of(purpose)
-        for one in sent:
-            if one.state is TransactionState.MINED and one.block_number is not None:
+        for tx in sent:
+            if tx.state is TransactionState.MINED and tx.block_number is not None:
                 depth = await depth_of(self._client, self._settings.depth)
-                if one.block_number + depth <= (await self._client.block()).number:
+                if tx.block_number + depth <= (await self._client.block()).number:
                     await self.store.save(replace(application, state="done"))
                 return False
-        if refusal is None or any(one.state is TransactionState.PENDING for one in sent):
+        if refusal is None or any(tx.state is TransactionState.PENDING for tx in sent):
             assert step.to is not None
             await self._sender.advance(Call(purpose, step.to, step.data, is_once=True))
             return refusal is None

@@ -104,7 +104,7 @@ async def _check() -> int:
             with suppress(RackstreamError):
                 await directory.refresh()
         return await findings.report(
-            preflight.examine(preflight.Plan(settings, agent, meter), http)
+            preflight.examine(preflight.Setup(settings, agent, meter), http)
         )
 
 

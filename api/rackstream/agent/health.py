@@ -41,7 +41,7 @@ async def serving_health(
                 "isReady": not failures,
                 "agent": agent,
                 "failures": failures,
-                "missing": [redacted(one) for one in sampler.missing],
+                "missing": [redacted(text) for text in sampler.missing],
                 "unproven": [redacted(alert) for alert in unproven()],
                 "undelivered": {host_of(url): outbox.undelivered(url) for url in reporters},
             },

@@ -27,7 +27,7 @@ from rackstream.types import Address, ClusterId
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class Setup:
     """The agent to check. `agent` signs the samples; `meter` is None for a recording."""
 
     settings: AgentSettings
@@ -35,20 +35,20 @@ class Plan:
     meter: Meter | None
 
 
-async def examine(plan: Plan, http: httpx.AsyncClient) -> AsyncIterator[Finding]:
+async def examine(setup: Setup, http: httpx.AsyncClient) -> AsyncIterator[Finding]:
     """All findings, in the order in which the problems should be fixed."""
-    yield good("key", f"the agent signs as {plan.agent}")
+    yield good("key", f"the agent signs as {setup.agent}")
     sampled: frozenset[str] | None = None
-    if plan.meter is None:
+    if setup.meter is None:
         yield noted("gpus", "the source is a recording; its GPUs are not checked")
     else:
-        sampled, findings = await _read_gpus(plan.meter, frozenset(plan.settings.gpus))
+        sampled, findings = await _read_gpus(setup.meter, frozenset(setup.settings.gpus))
         for finding in findings:
             yield finding
-    if not plan.settings.reporters:
+    if not setup.settings.reporters:
         yield bad("reporters", "none is known: check PLATFORM_URL and RPC_URL")
-    for url in plan.settings.reporters:
-        async for finding in _registration(plan, sampled, url, http):
+    for url in setup.settings.reporters:
+        async for finding in _registration(setup, sampled, url, http):
             yield finding
 
 
@@ -90,12 +90,12 @@ def _health(gpus: Sequence[Reading]) -> list[Finding]:
 
 
 async def _registration(
-    plan: Plan, sampled: Set[str] | None, url: str, http: httpx.AsyncClient
+    setup: Setup, sampled: Set[str] | None, url: str, http: httpx.AsyncClient
 ) -> AsyncIterator[Finding]:
     """Compare the GPUs that are sampled with those that a reporter has registered."""
-    host, cluster_id = host_of(url), ClusterId(plan.settings.cluster_id)
+    host, cluster_id = host_of(url), ClusterId(setup.settings.cluster_id)
     try:
-        answer = await request_gpus(http, url, cluster_id, plan.agent)
+        answer = await request_gpus(http, url, cluster_id, setup.agent)
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         yield bad("reporter", f"{host} cannot be reached: {reason_of(error)}")
         return
@@ -113,12 +113,12 @@ async def _registration(
         return
 
     now_ms = SystemClock().now_ms()
-    registered = gpus.of_agent(plan.agent)
+    registered = gpus.of_agent(setup.agent)
     current = [gpu for gpu in registered if gpu.in_service(now_ms, now_ms + 1)]
     if not current:
         yield bad(
             "reporter",
-            f"{host}: no GPU of cluster {cluster_id} is registered for {plan.agent};"
+            f"{host}: no GPU of cluster {cluster_id} is registered for {setup.agent};"
             " its account is in gpus.json",
         )
         return
@@ -138,7 +138,7 @@ async def _registration(
             " down. Install them, and add them to RACKSTREAM_AGENT_GPUS if it is set",
         )
     interval_ms = min(gpu.sample_interval_ms for gpu in current)
-    if (configured_ms := plan.settings.sample_interval_ms) > interval_ms:
+    if (configured_ms := setup.settings.sample_interval_ms) > interval_ms:
         yield bad(
             "reporter",
             f"{host} expects a sample every {interval_ms} ms, not {configured_ms} ms: set"

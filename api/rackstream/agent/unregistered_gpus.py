@@ -131,7 +131,7 @@ class UnregisteredGpus:
 
     async def _unlisted(self, gpus: Set[GpuId], epoch: Epoch | None = None) -> frozenset[GpuId]:
         """Return the GPUs that most reporters do not list for this agent, now or in `epoch`."""
-        lists = await asyncio.gather(*(self._listed_by(one, epoch) for one in self.reporters))
+        lists = await asyncio.gather(*(self._listed_by(url, epoch) for url in self.reporters))
         known = [listed for listed in lists if listed is not None]
         return frozenset(
             gpu for gpu in gpus if 2 * sum(gpu not in listed for listed in known) > len(lists)

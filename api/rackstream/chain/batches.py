@@ -227,7 +227,9 @@ async def read_together(
 ) -> list[Any]:
     """The value of each view function, given as contract, name and arguments. Raises the first
     error, as `Contract.read`."""
-    calls = [(one.address, one.encode(name, *arguments)) for one, name, *arguments in reads]
+    calls = [
+        (target.address, target.encode(name, *arguments)) for target, name, *arguments in reads
+    ]
     answers = await map_concurrently(
         lambda first: _call_together(client, calls[first : first + MAX_CALLS], block),
         range(0, len(calls), MAX_CALLS),

@@ -255,7 +255,7 @@ class ChainClient(Providers):
         if self._pinned_until == math.inf:
             old, number = self.newest - MAX_LAG.min_blocks, last if is_newest_first else first
             if old < number <= self.newest:
-                named = [wanted.of_block((await self.block(number)).hash)]
+                named = [wanted.block_request((await self.block(number)).hash)]
                 return await self._read_block(number, LOGS_METHOD, named, decode_logs), 1
             last = min(last, old) if number <= old else last
 

@@ -118,7 +118,9 @@ class Deployment:
     @property
     def singletons(self) -> Mapping[str, ContractRecord]:
         """The contracts that exist once per deployment, by name."""
-        previews = {name: one for name, one in self.previews.items() if name not in self.contracts}
+        previews = {
+            name: entry for name, entry in self.previews.items() if name not in self.contracts
+        }
         return {**self.contracts, **previews}
 
     @property
@@ -292,7 +294,7 @@ def to_json(deployment: Deployment) -> dict[str, Any]:
         "shares": {str(key): _entry(record) for key, record in sorted(deployment.shares.items())},
     }
     if deployment.previews:
-        document["previews"] = {name: _entry(one) for name, one in deployment.previews.items()}
+        document["previews"] = {name: _entry(entry) for name, entry in deployment.previews.items()}
     if deployment.switch_overs:
         document["switchOvers"] = {str(key): at for key, at in deployment.switch_overs.items()}
     if deployment.is_test_money:

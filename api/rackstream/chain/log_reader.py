@@ -97,7 +97,7 @@ class LogFilter:
         """The parameter of `eth_getLogs` for these blocks, inclusive."""
         return self._selection() | {"fromBlock": hex(first), "toBlock": hex(last)}
 
-    def of_block(self, block_hash: bytes) -> dict[str, object]:
+    def block_request(self, block_hash: bytes) -> dict[str, object]:
         """The parameter of `eth_getLogs` for one block, named by its hash (EIP-234)."""
         return self._selection() | {"blockHash": to_hex(block_hash)}
 

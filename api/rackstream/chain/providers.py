@@ -270,9 +270,9 @@ class Providers:
         Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
         """
         answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
-        best = max((one for one in answers if isinstance(one, int)), default=-1)
+        best = max((answer for answer in answers if isinstance(answer, int)), default=-1)
         limit = MAX_LAG.min_blocks
-        if any(isinstance(one, int) and best - one > limit for one in answers):
+        if any(isinstance(answer, int) and best - answer > limit for answer in answers):
             with suppress(RackstreamError):
                 limit = await self.blocks_in(MAX_LAG)
         for node, number in zip(self.nodes, answers, strict=True):
@@ -282,7 +282,7 @@ class Providers:
         self._report_switch()
         if best < 0:
             # Not `node.failure`: a request that succeeded meanwhile has cleared it.
-            raise _preferred([one for one in answers if not isinstance(one, int)])
+            raise _preferred([answer for answer in answers if not isinstance(answer, int)])
         self._saw(best)
 
     @property
@@ -317,10 +317,10 @@ def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
     """
     return min(
         failures,
-        key=lambda one: (
-            not isinstance(one, Unavailable),
-            isinstance(one, EventsUnavailable),
-            not isinstance(one, BlockMissing | ChainRateLimited),
+        key=lambda error: (
+            not isinstance(error, Unavailable),
+            isinstance(error, EventsUnavailable),
+            not isinstance(error, BlockMissing | ChainRateLimited),
         ),
     )
 

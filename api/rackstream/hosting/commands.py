@@ -234,7 +234,7 @@ def status(path: Path, is_json: bool) -> None:
 
     findings = asyncio.run(status.examine(config.read(path)))
     is_well = not any(finding.remedy for finding in findings)
-    checks = [{"subject": one.subject, "text": one.text, "remedy": one.remedy} for one in findings]
+    checks = [{"subject": row.subject, "text": row.text, "remedy": row.remedy} for row in findings]
     document = json.dumps({"isWell": is_well, "checks": checks}, indent=2)
     click.echo(document if is_json else "\n".join(map(str, findings)))
     sys.exit(0 if is_well else 1)

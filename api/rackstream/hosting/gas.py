@@ -108,12 +108,12 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
     for name, (address, wei) in (await _lacking(client, config)).items():
         refills, nonce, now = await _refills(config, client)
         # Of two transactions with one nonce, either can be mined.
-        unmined = [one for one in refills if (one.account, one.nonce) == (signer.address, nonce)]
-        mined = [one for one in refills if one not in unmined]
+        unmined = [row for row in refills if (row.account, row.nonce) == (signer.address, nonce)]
+        mined = [row for row in refills if row not in unmined]
         wei = min(wei, cap // PORTIONS, cap - _of_last_week(mined, now))
         if wei <= 0 or await client.nonce_of(signer.address, "pending") > nonce:
             return
-        noted = _Refill(signer.address, nonce, max([wei, *(one.wei for one in unmined)]), now)
+        noted = _Refill(signer.address, nonce, max([wei, *(row.wei for row in unmined)]), now)
         write_private(config.data / REFILLS_FILE, json.dumps([*mined, noted]))
         await asyncio.wait_for(signer.send(client, _transfer(name, address, wei)), _MINING_SECONDS)
         say(f"The gas account has sent {coins(wei)} coins to the {name}.")
@@ -131,7 +131,7 @@ async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], 
     path, account = config.data / REFILLS_FILE, address_in(keystore_of(config.keys, "gas"))
     now, nonce = (await client.block()).time, await client.nonce_of(account)
     refills = [_Refill(*row) for row in read_json(path)] if path.exists() else []
-    noted = max((one.nonce + 1 for one in refills if one.account == account), default=0)
+    noted = max((row.nonce + 1 for row in refills if row.account == account), default=0)
     if nonce > noted:
         wei = (nonce - noted) * (config.weekly_cap_wei // PORTIONS)
         refills.append(_Refill(account, nonce - 1, wei, now))
@@ -140,4 +140,4 @@ async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], 
 
 
 def _of_last_week(refills: Collection[_Refill], now: int) -> int:
-    return sum(one.wei for one in refills if one.at > now - 7 * SECONDS_A_DAY)
+    return sum(row.wei for row in refills if row.at > now - 7 * SECONDS_A_DAY)

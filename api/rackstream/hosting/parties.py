@@ -83,8 +83,10 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
     members = [member.address for member in known.members]
-    others = [await read_operator(platform, one) for one in await ever_registered(platform)]
-    new = [one.address for one in others if one.key and not (one.is_member or one.exit_at)]
+    others = [await read_operator(platform, account) for account in await ever_registered(platform)]
+    new = [
+        entry.address for entry in others if entry.key and not (entry.is_member or entry.exit_at)
+    ]
     if not new:
         return [] if members else ["Reporters join with `rackstream init --as reporter`."]
     return [
@@ -136,7 +138,7 @@ async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
     """The reporters on other machines: those of the file, or else the published ones."""
     if config.reporters or config.platform_file is None:
         return config.reporters
-    return [one.url for one in await config.directory(platform).current("reporter")]
+    return [entry.url for entry in await config.directory(platform).current("reporter")]
 
 
 async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:

@@ -137,7 +137,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
     """Start all services but the agent."""
     urls, local = programs.urls_of(config), programs.embedded(config)
     for name in urls.keys() - {"agent"} if has_agent else urls:
-        host, port = (programs.setting_of(config, name, one) for one in ("host", "port"))
+        host, port = (programs.setting_of(config, name, key) for key in ("host", "port"))
         if ":" not in host:
             remedy = f"stop it, or change port in [{name}] of {config.path.name}"
             require_free(f"the {name}", int(port), remedy, host)
@@ -191,7 +191,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
             # A file that is being replaced must not end the services.
             with suppress(OSError):
                 _rotate_logs(config)
-                tell(await status.of_machine(config, is_thorough=False))
+                tell(await status.check_machine(config, is_thorough=False))
 
     async def watch_chain() -> list[str]:
         while True:
@@ -206,7 +206,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
             if config.own_cluster is None and config.listed is not None:
                 with suppress(RackstreamError, OSError):
                     await _hand_out(config, platform, submitted, say)
-            tell([*await status.of_chain(config, platform), refill])
+            tell([*await status.check_chain(config, platform), refill])
             has_changed.clear()
             has_successor = any(config.keys.glob(f"*{keystores.NEXT}.json"))
             is_waiting = has_successor or any(
@@ -216,7 +216,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
                 await asyncio.wait_for(has_changed.wait(), 15 if is_waiting else _CHAIN_SECONDS)
 
     watching = [watch_chain(), watch_machine(), _watch(config, supervisors, say)]
-    tasks = [asyncio.ensure_future(one) for one in watching]
+    tasks = [asyncio.ensure_future(loop) for loop in watching]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return done.pop().result() or []

@@ -69,14 +69,14 @@ async def examine(config: Config) -> list[Finding]:
     platform = platform_of(config)
     try:
         machine, chain, income = await asyncio.gather(
-            of_machine(config), of_chain(config, platform), _income(config, platform)
+            check_machine(config), check_chain(config, platform), _income(config, platform)
         )
         return [*machine, *chain, *income]
     finally:
         await platform.client.close()
 
 
-async def of_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
+async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
     """Services, disk and backup. The web pages' readiness costs requests to the node, so it is
     asked only if `is_thorough`."""
     async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
@@ -100,7 +100,9 @@ async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: boo
         failures = (await http.get(f"{url}/{'readyz' if asks else 'livez'}")).json().get("failures")
         metrics = (await http.get(f"{url}/metrics")).text if name in gas.WEEKLY_GAS else ""
         samples = [
-            one for family in text_string_to_metric_families(metrics) for one in family.samples
+            sample
+            for family in text_string_to_metric_families(metrics)
+            for sample in family.samples
         ]
     except (httpx.HTTPError, ValueError):
         return [bad(name, f"does not answer at {url}", "`rackstream serve` starts it")]
@@ -108,22 +110,24 @@ async def _service(config: Config, http: httpx.AsyncClient, name: str, asks: boo
         failures = {"chain" if name == "web" else name: text for text in failures or ()}
     check = f"`rackstream {SERVICES[name].module} check`, and read var/logs/{name}.log"
     findings = [bad(name, text, _REMEDIES.get(key, check)) for key, text in failures.items()]
-    days = next((one.value for one in samples if one.name.endswith("_balance_days")), math.inf)
+    days = next(
+        (sample.value for sample in samples if sample.name.endswith("_balance_days")), math.inf
+    )
     ready = f"ready, with gas for {days:,.1f} days" if math.isfinite(days) else "ready"
     findings = findings or [
         bad(name, ready, _REMEDIES["balance"]) if days < 1 else good(name, ready)
     ]
-    for one in samples:
-        if one.name == "rackstream_gateway_uncollected_usd6":
+    for sample in samples:
+        if sample.name == "rackstream_gateway_uncollected_usd6":
             lost = int(sum(other.value for other in samples if "_unpayable_" in other.name))
-            text = f"{price(max(int(one.value) - lost, 0))} are not collected yet"
+            text = f"{price(max(int(sample.value) - lost, 0))} are not collected yet"
             lost_text = f"; {price(lost)} are owed by keys that cannot pay" if lost else ""
             findings.append(good("sales", text + lost_text))
-        elif one.name == "rackstream_gateway_server_up":
-            server, down = f"the server at {one.labels['host']}", _REMEDIES["servers"]
+        elif sample.name == "rackstream_gateway_server_up":
+            server, down = f"the server at {sample.labels['host']}", _REMEDIES["servers"]
             findings.append(
                 good("models", f"{server} answers")
-                if one.value
+                if sample.value
                 else bad("models", f"{server} is down", down)
             )
     return findings
@@ -143,7 +147,7 @@ def _backup(config: Config) -> Finding:
     return good("backup", text)
 
 
-async def of_chain(config: Config, platform: Platform) -> list[Finding]:
+async def check_chain(config: Config, platform: Platform) -> list[Finding]:
     """The node, the reporters' URLs, the last report and the gas account."""
     client = platform.client
     try:

@@ -69,7 +69,7 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
     previous = await registry.read("operatorOf", ensure_key(config.keys, "reporter"))
     # An operator that was left out of a set stays out, unless it is the owner's new account.
     if is_own and not known.scheduled and (not members or owner != previous in members):
-        following = [owner if one == previous else one for one in members] or [owner]
+        following = [owner if member == previous else member for member in members] or [owner]
         await run.send(await reporters.schedule_set(platform, owner, following))
     if is_own and not members:
         await run.send(await reporters.activate_set(platform, owner))

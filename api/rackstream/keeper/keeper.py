@@ -215,17 +215,19 @@ class Keeper:
         # A reorganisation may have removed the block: then the task is due again.
         await self._sender.refresh_outcomes(task.purpose)
         known = await self._transactions.of(task.purpose)
-        return any(one.state is TransactionState.MINED for one in known)
+        return any(tx.state is TransactionState.MINED for tx in known)
 
     async def _spent_wei(self) -> int:
         """The fees of the last 24 hours. Logged when they reach the budget."""
         since = self._clock.now_ms() - _DAY_MS
-        recent = [one.hash for one in await self._transactions.since(since)]
-        self._costs = {one: self._costs[one] for one in recent if one in self._costs}
-        for one in recent:
-            receipt = None if one in self._costs else await self._client.receipt(one)
+        recent = [tx.hash for tx in await self._transactions.since(since)]
+        self._costs = {
+            tx_hash: self._costs[tx_hash] for tx_hash in recent if tx_hash in self._costs
+        }
+        for tx_hash in recent:
+            receipt = None if tx_hash in self._costs else await self._client.receipt(tx_hash)
             if receipt is not None:
-                self._costs[one] = receipt.cost
+                self._costs[tx_hash] = receipt.cost
         spent, limit = sum(self._costs.values()), self._settings.day_wei
         self.metrics.budget(spent, limit)
         is_over = spent >= limit

@@ -35,7 +35,7 @@ async def find_contract(
     else:
         known = ", ".join(sorted({"Stablecoin", *platform.deployment.contracts, *PER_CLUSTER}))
         raise NotFound(f"this deployment has no contract {name!r}. It has {known}", value=name)
-    release = releases.of_code(name, await platform.client.code_at(found))
+    release = releases.find_by_code(name, await platform.client.code_at(found))
     if release is None:
         raise NotFound(f"{found} is not a {name} of any known release", value=found)
     return found, release.contracts[name].abi

@@ -47,7 +47,7 @@ class ClientSettings(KeySettings):
     def has_only_api_key(self) -> bool:
         """Whether the settings have an API key, and no other key, payer or gateway."""
         others = (self.key, self.keystore, self.payer, self.gateway)
-        return self.api_key is not None and all(one is None for one in others)
+        return self.api_key is not None and all(value is None for value in others)
 
 
 class PayerSettings(ClientSettings):

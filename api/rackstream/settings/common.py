@@ -275,12 +275,12 @@ def load(settings: type[_Settings], **given: Any) -> _Settings:
     except ValidationError as error:
         prefix = str(settings.model_config.get("env_prefix", ""))
         problems = []
-        for one in error.errors(include_url=False, include_input=False, include_context=False):
-            name = ".".join(map(str, one["loc"]))
+        for found in error.errors(include_url=False, include_input=False, include_context=False):
+            name = ".".join(map(str, found["loc"]))
             variable = name if name.startswith("RACKSTREAM_") else f"{prefix}{name}".upper()
-            message = one["msg"].removeprefix("Value error, ")
-            if one["type"] == "missing":
+            message = found["msg"].removeprefix("Value error, ")
+            if found["type"] == "missing":
                 problems.append(f"{variable} is not set")
             else:
-                problems.append(f"{variable}: {message}" if one["loc"] else message)
+                problems.append(f"{variable}: {message}" if found["loc"] else message)
         raise ConfigurationError("; ".join(problems), value=problems) from None

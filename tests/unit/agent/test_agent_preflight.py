@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from rackstream.__main__ import main
-from rackstream.agent.preflight import Plan, examine
+from rackstream.agent.preflight import Setup, examine
 from rackstream.agent.sources.nvml import NvmlMeter
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.settings import AgentSettings
@@ -40,7 +40,7 @@ async def found(answer: httpx.Response | Exception, *gpus: Gpu, only: str = "") 
     settings = AgentSettings.model_construct(
         cluster_id=1, gpus=only.split(), reporters=("https://reporter",)
     )
-    plan = Plan(settings, SIGNER.address, NvmlMeter(NvmlStandIn(*gpus)))
+    plan = Setup(settings, SIGNER.address, NvmlMeter(NvmlStandIn(*gpus)))
     async with httpx.AsyncClient(transport=httpx.MockTransport(handle)) as http:
         lines = [str(finding) async for finding in examine(plan, http)]
     return [line for line in lines[1:] if line.split()[1] != "health"]

@@ -4,7 +4,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from rackstream.agent.preflight import Plan, examine
+from rackstream.agent.preflight import Setup, examine
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.nvml import NvmlMeter
@@ -152,7 +152,7 @@ def test_parse_dcgm__blank_value__is_unknown():
 async def test_examine__sick_gpu_and_missing_fields__names_both():
     gpu = Gpu("GPU-a", failed_remapping=False, uncorrectable_errors=0, recovery_action=1)
     settings = AgentSettings.model_construct(reporters=())
-    plan = Plan(settings, "0x" + "11" * 20, NvmlMeter(NvmlStandIn(gpu)))
+    plan = Setup(settings, "0x" + "11" * 20, NvmlMeter(NvmlStandIn(gpu)))
     async with httpx.AsyncClient() as http:
         text = str([finding async for finding in examine(plan, http)])
     assert "GPU GPU-a counts as down, with the code 60001" in text

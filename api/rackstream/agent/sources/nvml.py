@@ -195,13 +195,13 @@ class NvmlMeter:
         if not self._is_open:
             await self._call_library(self._open)
         found = await asyncio.gather(*map(self._read_gpu, self._gpus))
-        missing = tuple(one for one in found if isinstance(one, str))
+        missing = tuple(result for result in found if isinstance(result, str))
         is_open_for = time.monotonic() - self._opened_at
         if is_open_for >= self._reopen_seconds and any(gpu.has_failed for gpu in self._gpus):
             # The handle of a lost GPU stays invalid after its reset. After closing NVML, the next
             # reading gets a new one.
             await self._close_if_possible()
-        return Readings(tuple(one for one in found if isinstance(one, Reading)), missing)
+        return Readings(tuple(result for result in found if isinstance(result, Reading)), missing)
 
     async def release(self) -> None:
         """Close NVML, so that a GPU can be reset.

@@ -50,7 +50,7 @@ class TraceSource:
 
     def name_of(self, gpu: GpuId) -> str:
         series = self._replay.series
-        return next((one.identity for one in series if one.gpu_id == gpu), to_hex(gpu))
+        return next((item.identity for item in series if item.gpu_id == gpu), to_hex(gpu))
 
     async def release(self) -> None:
         """There is nothing to release."""

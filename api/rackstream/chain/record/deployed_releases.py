@@ -61,7 +61,7 @@ class DeployedReleases:
         releases |= {name: self._of_entry(entry) for name, entry in recorded.items()}
         return releases | dict.fromkeys(FINANCING & current.contracts.keys(), current)
 
-    def of_code(self, name: str, code: bytes) -> Release | None:
+    def find_by_code(self, name: str, code: bytes) -> Release | None:
         """The newest release whose sources a contract's deployed code names; None if there is none.
 
         This identifies a contract, but does not prove that it is genuine.

@@ -80,26 +80,28 @@ class Directory:
         self._known: dict[object, Announcement] = {}
         self._published: list[Announcement] = []
         self.members: Sequence[Address] = ()
-        self.reporters = {one.signer: one.url for one in self.stored("reporter")}
+        self.reporters = {entry.signer: entry.url for entry in self.stored("reporter")}
         self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
 
     def stored(self, service: Service | None = None) -> list[Announcement]:
         """The newest accepted announcements. Their signers may have lost their job since."""
         with suppress(OSError, InvalidInput):
             self._keep(self._parse(self._path.read_bytes()))
-        return [one for one in self._known.values() if service in (None, one.service)]
+        return [entry for entry in self._known.values() if service in (None, entry.service)]
 
     async def current(self, service: Service) -> list[Announcement]:
         """Read the platform file, and return the announcements that count now. If the server does
         not answer, the stored ones are used. Raises the chain's errors."""
         with suppress(PeerUnavailable):
             await self._download()
-        new = [one for one in self._published if one.service == service and self._is_new(one)]
-        signed = [one for one in new[:MAX_ENTRIES] if self._is_signed(one)]
+        new = [
+            entry for entry in self._published if entry.service == service and self._is_new(entry)
+        ]
+        signed = [entry for entry in new[:MAX_ENTRIES] if self._is_signed(entry)]
         valid = await self._with_job(service, [*self.stored(service), *signed])
         if any(map(self._is_new, valid)):
             self._store(valid)
-        return [one for one in valid if self._known[one.subject] == one]
+        return [entry for entry in valid if self._known[entry.subject] == entry]
 
     async def accept(self, announcement: Announcement) -> None:
         """Store an announcement, unless a newer one is stored. Raises NotAuthorised, Oversized."""
@@ -142,7 +144,7 @@ class Directory:
 
     async def refresh(self) -> None:
         """Update `reporters` and `reporter_urls`. Raises the chain's errors."""
-        self.reporters = {one.signer: one.url for one in await self.current("reporter")}
+        self.reporters = {entry.signer: entry.url for entry in await self.current("reporter")}
         self.reporter_urls[:] = dict.fromkeys(self.reporters.values())
 
     async def follow(self, after: Callable[[], Awaitable[None]] | None = None) -> None:
@@ -178,37 +180,37 @@ class Directory:
     async def _with_job(self, service: Service, entries: list[Announcement]) -> list[Announcement]:
         if service == "reporter":
             self.members = await self._oracle.reporters()
-            return [one for one in entries if one.signer in self.members]
+            return [entry for entry in entries if entry.signer in self.members]
         authority = Authority(self._client, await self._oracle.read("authority"))
 
-        async def has_job(one: Announcement) -> bool:
+        async def has_job(entry: Announcement) -> bool:
             if service == "gateway":
-                return await authority.is_operator(one.signer, one.cluster_id)
-            return await authority.has_role(KYC_PROVIDER_ROLE, one.signer)
+                return await authority.is_operator(entry.signer, entry.cluster_id)
+            return await authority.has_role(KYC_PROVIDER_ROLE, entry.signer)
 
         answers = await map_concurrently(has_job, entries, _PARALLEL)
-        return [one for one, is_valid in zip(entries, answers, strict=True) if is_valid]
+        return [entry for entry, is_valid in zip(entries, answers, strict=True) if is_valid]
 
     def _message(self, announcement: Announcement) -> TypedMessage:
         return announcement.message(self._client.chain_id, self._oracle.address)
 
-    def _is_signed(self, one: Announcement) -> bool:
+    def _is_signed(self, entry: Announcement) -> bool:
         try:
-            require_signer(self._message(one).digest, one.signature, one.signer)
+            require_signer(self._message(entry).digest, entry.signature, entry.signer)
         except BadSignature:
             return False
         return True
 
-    def _is_new(self, one: Announcement) -> bool:
-        return one.subject not in self._known or one.number > self._known[one.subject].number
+    def _is_new(self, entry: Announcement) -> bool:
+        return entry.subject not in self._known or entry.number > self._known[entry.subject].number
 
     def _keep(self, announcements: Iterable[Announcement]) -> None:
-        for one in filter(self._is_new, announcements):
-            self._known[one.subject] = one
+        for entry in filter(self._is_new, announcements):
+            self._known[entry.subject] = entry
 
     def _store(self, announcements: Iterable[Announcement]) -> None:
         self._keep(announcements)
-        text = json.dumps({"services": [one.to_json() for one in self.stored()]})
+        text = json.dumps({"services": [entry.to_json() for entry in self.stored()]})
         try:
             self._path.parent.mkdir(parents=True, exist_ok=True)
             with tempfile.NamedTemporaryFile("w", dir=self._path.parent, delete=False) as file:

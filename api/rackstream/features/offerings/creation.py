@@ -267,7 +267,7 @@ async def _release_of(platform: Platform, vehicle: Address | None) -> Release:
     """The release of a Vehicle, or of the next one. Raises Conflict if its code is unknown."""
     if vehicle is None:
         return platform.releases.by_name()["Vehicle"]
-    release = platform.releases.of_code("Vehicle", await platform.client.code_at(vehicle))
+    release = platform.releases.find_by_code("Vehicle", await platform.client.code_at(vehicle))
     if release is None:
         raise Conflict(
             f"the Vehicle at {vehicle} belongs to no contract release that this version knows",
@@ -450,7 +450,7 @@ async def _recent_creations(
     addresses = [created_address(deployer, nonce) for nonce in nonces]
     codes = await map_concurrently(platform.client.code_at, addresses, _PARALLEL_CALLS)
     for address, code in zip(addresses, codes, strict=True):
-        if platform.releases.of_code(name, code) is not None:
+        if platform.releases.find_by_code(name, code) is not None:
             contract = platform.contract(name, address)
             if await was_created_by(platform, contract, creation.data):
                 yield contract

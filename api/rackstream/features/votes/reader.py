@@ -216,7 +216,7 @@ class VoteReader:
         platform, key = self._platform, (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)
-            release = platform.releases.of_code(HolderGovernor.ABI, code)
+            release = platform.releases.find_by_code(HolderGovernor.ABI, code)
             if release is None:
                 return False
             arguments = HolderGovernor.ABI, vehicle.address, cluster_id

@@ -137,14 +137,14 @@ class Sender:
 
     async def _is_just_mined(self, call: Call, nonce: int) -> bool:
         used = [
-            one
-            for one in await self.store.of(call.purpose)
-            if one.sender == self.account.address and one.nonce < nonce
+            tx
+            for tx in await self.store.of(call.purpose)
+            if tx.sender == self.account.address and tx.nonce < nonce
         ]
         failed = TransactionState.REVERTED, TransactionState.DISPLACED
-        if call.is_once and any(one.state not in failed for one in used):
+        if call.is_once and any(tx.state not in failed for tx in used):
             return True
-        last = max((one.nonce for one in used), default=None)
+        last = max((tx.nonce for tx in used), default=None)
         return last is not None and last >= await self.client.settled_nonce(self.account.address)
 
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
@@ -153,7 +153,7 @@ class Sender:
         It need not be the newest: signing again at an earlier price gives the earlier bytes.
         """
         waiting = self._waiting
-        return next((one for one in signed if waiting and one.hash == waiting.hash), signed[-1])
+        return next((tx for tx in signed if waiting and tx.hash == waiting.hash), signed[-1])
 
     async def record_outcomes(self) -> None:
         """Record the outcome of transactions whose nonce has been used."""

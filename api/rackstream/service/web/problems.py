@@ -201,13 +201,13 @@ async def _http(request: Request, error: Exception) -> Response:
 def _unknown_path(request: Request) -> str:
     """Name the path that was probably meant. Most often, the client's base URL lacks `/v1`."""
     path = request.url.path
-    known = [one for one in request.app.openapi()["paths"] if one.startswith("/v1/")]
+    known = [route for route in request.app.openapi()["paths"] if route.startswith("/v1/")]
     parts = path.strip("/").split("/")[-3:]
     endings = ["/" + "/".join(parts[start:]) for start in range(len(parts))]
-    meant = next((one for ending in endings for one in known if one.endswith(ending)), None)
+    meant = next((route for ending in endings for route in known if route.endswith(ending)), None)
     if meant is not None:
         return f"{path} does not exist; did you mean {meant}? Check the client's base URL"
-    available = ", ".join(one for one in known if "{" not in one)
+    available = ", ".join(route for route in known if "{" not in route)
     return f"{path} does not exist" + (f"; available are {available}" if available else "")
 
 

@@ -145,7 +145,9 @@ def reserve_draw(
 
 
 async def _release_of(platform: Platform, vehicle: Vehicle) -> str | None:
-    release = platform.releases.of_code(Vehicle.ABI, await platform.client.code_at(vehicle.address))
+    release = platform.releases.find_by_code(
+        Vehicle.ABI, await platform.client.code_at(vehicle.address)
+    )
     return release.name if release else None
 
 

@@ -136,7 +136,7 @@ class OfferingReader:
         """Whether a Vehicle's holders have a vote, and what its release promises."""
         if vehicle.address not in self._rules:
             code, hardware = await vehicle.client.code_at(vehicle.address), await vehicle.hardware()
-            release = self._platform.releases.of_code(Vehicle.ABI, code)
+            release = self._platform.releases.find_by_code(Vehicle.ABI, code)
             has_vote = await governance_of(vehicle, block=block) is not None
             caps = (await vehicle.read("routineLimits"))[1:] if has_vote else (0, 0)
             loans = list((await self.loan_limits(vehicle.address)).values())
