@@ -1,6 +1,7 @@
 """The cache of events, on a real node whose requests are counted."""
 
 import random
+import sqlite3
 from dataclasses import replace
 from unittest.mock import AsyncMock
 
@@ -117,6 +118,24 @@ async def test_read__new_contract__skips_the_blocks_before_it(
 
     assert len(events) == 1
     assert (requests <= 8) == has_old_states
+
+
+async def test_read__another_process_creates_the_file__keeps_using_it(
+    read, deployment, monkeypatch
+):
+    locked = sqlite3.OperationalError("database is locked")
+    locked.sqlite_errorcode, connect, failures = sqlite3.SQLITE_BUSY, sqlite3.connect, [locked]
+
+    def connect_later(*arguments, **options):
+        if failures:
+            raise failures.pop()
+        return connect(*arguments, **options)
+
+    monkeypatch.setattr(sqlite3, "connect", connect_later)
+    await read(ORACLE)
+
+    assert not read.said
+    assert event_cache.path_of(deployment).exists()
 
 
 async def test_read__after_a_first_reading__asks_only_for_young_blocks(read, node):

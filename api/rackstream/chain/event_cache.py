@@ -152,6 +152,9 @@ class EventCache:
         return settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS - 1
 
     def _give_up(self, error: Exception) -> None:
+        # SQLite does not wait for a process that is creating the file. The next reading retries.
+        if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY:
+            return
         self._is_usable = False
         self._say(f"warning: all past events are read again, because {self._path} failed: {error}")
 
