@@ -30,10 +30,11 @@ contract PromisesHandler is SafeguardsHandler {
         _watchMoney();
     }
 
-    /// @notice One action of a party that `seed` picks.
+    /// @notice One action of a party that `seed` picks. The attacks on the safeguards are left out: they change no state,
+    ///         and `afterInvariant` would run out of gas with them.
     function anybody(uint256 seed) public {
         seed = _mixed(seed);
-        function(uint256)[21] memory actions = [
+        function(uint256)[15] memory actions = [
             offices,
             offices,
             offices,
@@ -48,12 +49,6 @@ contract PromisesHandler is SafeguardsHandler {
             guardian,
             thief,
             keeper,
-            admin,
-            registrar,
-            officers,
-            challenger,
-            foreignOfficers,
-            thiefInTheMarket,
             wait
         ];
         actions[seed % actions.length](seed);
