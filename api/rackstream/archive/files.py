@@ -21,7 +21,7 @@ from rackstream.types import ClusterId, Epoch
 
 
 class Archive(Protocol):
-    """The methods block, and raise ArchiveUnavailable."""
+    """A store of named files. Its methods block, and raise ArchiveUnavailable."""
 
     def read(self, name: str) -> bytes | None:
         """A file's content; None if there is no such file."""
@@ -64,7 +64,7 @@ def open_archive(location: str, keys: tuple[str, str] | None = None) -> Archive:
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """An `Archive`. The folder must exist: a missing one may be a disk that is not mounted."""
+    """An archive in a folder. The folder must exist: a missing one may be an unmounted disk."""
 
     path: Path
 

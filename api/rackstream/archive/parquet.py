@@ -63,7 +63,7 @@ def write_shard(archive: Archive, name: str, stored: StoredBatches, used: Select
 
 
 def read_block(archive: Archive, name: str, checksum: bytes) -> Block:
-    """All batches of the file with this SHA-256, as a block. Raises as `write_shard`."""
+    """Read the file with this SHA-256 as a block. Raises the errors of `write_shard`."""
     content = archive.read(name)
     if content is None:
         raise ArchiveDamaged(name, "it is missing")

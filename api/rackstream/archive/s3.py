@@ -23,8 +23,11 @@ _SILENCE_SECONDS: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """An `Archive`. `path` is the bucket and the prefix. Without `keys` (access and secret key),
-    requests are anonymous. Without an `endpoint`, they go to Amazon S3."""
+    """An archive in an S3 bucket. `path` is the bucket and the prefix.
+
+    Without `keys` (access and secret key), requests are anonymous. Without an `endpoint`, they go
+    to Amazon S3.
+    """
 
     path: str
     endpoint: str | None
@@ -33,7 +36,7 @@ class Bucket:
 
     @classmethod
     def at(cls, url: str, keys: tuple[str, str] | None) -> Bucket:
-        """Raises ConfigurationError. It does not repeat the URL, which may contain a secret."""
+        """Parse an `s3://` URL. Raises ConfigurationError, which omits the URL's secrets."""
         with suppress(ValueError):
             parts = urlsplit(url)
             options = dict(parse_qsl(parts.query, keep_blank_values=True))

@@ -117,12 +117,12 @@ def main() -> int:
 
 
 def _print(text: str) -> None:
-    """Print as much as is wanted: a program such as `head` stops reading early."""
+    """Print text, and tolerate a reader such as `head` that stops early."""
     try:
         sys.stdout.write(text)
         sys.stdout.flush()
     except BrokenPipeError:
-        # Python would write the rest when it ends, and complain.
+        # Otherwise Python would flush the rest at exit, and print an error.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
@@ -139,7 +139,7 @@ def _run(settings: AuditSettings, arguments: Namespace) -> AuditResult:
 
         workers = DaskExecutor(arguments.dask)
         threads = workers.threads
-    # Twice as many as can be computed, so that loading and computing overlap.
+    # Run twice as many jobs as there are workers, so that loading and computing overlap.
     shards = ShardOptions(
         2 * threads, arguments.shards, Progress(SystemClock(), sys.stderr).add_shard
     )

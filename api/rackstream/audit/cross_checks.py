@@ -1,4 +1,4 @@
-"""Reads what `domain/revenue/plausibility.py` compares: final figures and specifications."""
+"""Reads the final figures and specifications that `domain/revenue/plausibility.py` compares."""
 
 from __future__ import annotations
 

@@ -21,11 +21,14 @@ _Result = TypeVar("_Result")
 
 
 class DaskExecutor(Executor):
-    """Dask repeats the tasks of a worker that has died. A task that it gives up on raises
-    BrokenExecutor, as in a process pool. Dask's own executor would cancel it silently."""
+    """An executor on Dask, which repeats the tasks of a worker that died.
+
+    A task that Dask gives up on raises BrokenExecutor, as in a process pool. Dask's own executor
+    would cancel it silently.
+    """
 
     def __init__(self, address: str) -> None:
-        """Raises Unavailable, or ConfigurationError if a worker has another release."""
+        """Connect. Raises Unavailable, or ConfigurationError if a worker has another release."""
         connect: Callable[..., Any] = distributed.Client
         try:
             self._client = connect(address, timeout=_CONNECT_SECONDS, set_as_default=False)
@@ -57,7 +60,7 @@ class DaskExecutor(Executor):
             finally:
                 task.release()
 
-        # As one callable, so that Dask does not search the arguments for tasks.
+        # Pass a single callable, so that Dask does not search the arguments for tasks.
         call = partial(function, *arguments, **keywords)
         try:
             self._client.submit(call, key=f"audit-{uuid4().hex}").add_done_callback(finish)

@@ -17,7 +17,7 @@ from rackstream.types import Address
 _MONTH: Final = 30 * 86_400
 
 _STEP_BLOCKS: Final = 2_000
-"""Read before the progress is kept, so that a failure does not start the search again."""
+"""Progress is kept after this many blocks, so that a failure does not restart the search."""
 
 _NEVER: Final = 2**40 - 1
 """The expiry of a pledge that lasts until its taker releases it."""
@@ -37,7 +37,7 @@ class ExpiredPledge:
 
 
 class ExpiredPledgeFinder:
-    """Finds them in all shares of one deployment. `follow` reads events, each block once."""
+    """Finds expired pledges in all shares of a deployment. `follow` reads each block once."""
 
     def __init__(self, platform: Platform) -> None:
         self._client = platform.client

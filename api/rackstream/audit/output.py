@@ -20,11 +20,11 @@ _WORDS: Final = {
     Section.SHARE_LOANS: "loans against shares, from their offers and events",
 }
 _LISTED: Final = 5
-"""Unchecked findings with the same reason that are listed one by one."""
+"""At most this many unchecked findings with the same reason are listed."""
 
 
 def text_of(result: AuditResult, *, is_full: bool = False) -> str:
-    """The result for people. `is_full` also lists everything that agrees."""
+    """Format the result as text. With `is_full`, also list everything that agrees."""
     return "\n".join(_lines(result, is_full)) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""Tells how far a long audit has come."""
+"""Reports the progress of a long audit."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class RentPayersReader(EventReader):
         ]
 
     async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
-        """Reads back only as far as the oldest of their leases."""
+        """Find the lessees, reading back only as far as the oldest of these leases."""
         oldest = min(event.fields["leaseId"] for event in earnings)
         lessees = {}
         async for rented in self._events_newest_first(

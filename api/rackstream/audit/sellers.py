@@ -19,12 +19,12 @@ class Seller(NamedTuple):
 
     @property
     def payer(self) -> Address:
-        """The payer in the events of the price's parts."""
+        """The contract that the events name as the payer of the sale's proceeds."""
         return (self.auction or self.vehicle).address
 
 
 async def seller_of(platform: Platform, cluster_id: ClusterId, block: int) -> Seller | None:
-    """None if the cluster never had an offering. Raises Unavailable or ChainError."""
+    """Find a cluster's seller; None if it had no offering. Raises Unavailable or ChainError."""
     record = platform.deployment.find("Offering")
     if record is None:
         return None

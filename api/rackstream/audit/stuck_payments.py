@@ -27,7 +27,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.types import Address, ClusterId, Digest
 
 _STEP_BLOCKS: Final = 2_000
-"""Read before the progress is kept, so that a failure does not start the search again."""
+"""Progress is kept after this many blocks, so that a failure does not restart the search."""
 
 _SETTLER_EVENTS: Final = ("Settled", "SettledAhead", "Swept", "Allocated", "PassedOn")
 _PAYMENTS_EVENTS: Final = ("IncomeAllocated", "IncomeDeferred", "IncomeForwarded")
@@ -139,7 +139,7 @@ class StuckPaymentFinder:
     async def find(
         self, cluster_id: ClusterId, gateways: Sequence[Address] = ()
     ) -> list[StuckPayment]:
-        """A cluster's stuck payments, with those at the addresses of further `gateways`."""
+        """A cluster's stuck payments. Also checks the addresses of the additional `gateways`."""
         return [
             *[one async for one in self._unswept(cluster_id, gateways)],
             *[one async for one in self._unreported(cluster_id)],

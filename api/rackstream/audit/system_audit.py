@@ -111,7 +111,7 @@ class SystemAudit:
         result = AuditResult(self._platform.chain_id, to, chosen)
         common = self._platform, chosen, to
         reports = ReportCheck(*common, self._samples, self._schedule, self._workers, self._shards)
-        # First those that read contract state: nodes soon delete that of older blocks.
+        # Run the checks that read contract state first: nodes soon prune the state of older blocks.
         for section, findings in (
             (Section.HOLDERS, HolderCheck(*common).findings()),
             (Section.FINANCING, FinancingCheck(*common).findings()),
@@ -128,7 +128,7 @@ class SystemAudit:
     async def _with_cross_checks(
         self, findings: AsyncIterator[Finding], result: AuditResult
     ) -> AsyncIterator[Finding]:
-        """The findings; after the last one, add the warnings to the result."""
+        """Yield the findings, then add the cross-checks' warnings to the result."""
         async for finding in findings:
             yield finding
         served_at: defaultdict[int, list[int]] = defaultdict(list)

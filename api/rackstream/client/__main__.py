@@ -118,7 +118,7 @@ def _usd6(text: str) -> int:
 
 
 def _run_by_key(arguments: argparse.Namespace, settings: ClientSettings) -> int:
-    """Run a command by the API key alone: the gateway names the terms."""
+    """Run a command with only an API key. The terms come from the gateway."""
     if settings.api_key is None:
         raise ConfigurationError("balance --gateway needs RACKSTREAM_CLIENT_API_KEY")
     # Only `chat` spends.
@@ -226,7 +226,7 @@ async def _run_on_chain(
 
 
 async def _make_session(arguments: argparse.Namespace, wallet: Wallet) -> None:
-    """Print the key only once it is authorised. It is stored nowhere."""
+    """Create a session key, and print it once it is authorised. It is stored nowhere."""
     secret = secrets.token_bytes(32)
     expires_at = await wallet.now() + arguments.days * SECONDS_A_DAY
     await wallet.authorise(Signer(secret).address, arguments.limit, expires_at)
@@ -236,7 +236,7 @@ async def _make_session(arguments: argparse.Namespace, wallet: Wallet) -> None:
 async def _deposit(
     arguments: argparse.Namespace, wallet: Wallet, payments: InferencePayments
 ) -> None:
-    """Raises Conflict if this repeats a deposit, unless `--again` is given."""
+    """Deposit dollars. Raises Conflict for a repeated deposit, unless `--again` is given."""
     own, usd6 = wallet.address, arguments.amount
     await wait_until_idle(payments.client, own, lambda text: print(text, file=sys.stderr))
     if not arguments.again and (

@@ -21,9 +21,7 @@ _EVENT: Final = "data:"
 @dataclass(frozen=True, slots=True)
 class Answered:
     """An answer and its charge in 10⁻⁶ dollars; None if the gateway does not report it.
-
-    `finish_reason` is OpenAI's: `length` if the answer was cut off at its longest.
-    """
+    `finish_reason` is OpenAI's: `length` if the answer reached its token limit."""
 
     text: str
     charge_usd6: int | None

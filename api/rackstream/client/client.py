@@ -270,7 +270,7 @@ class Client:
         return self._http(PayingTransport(self.url, self.channel, self._connections))
 
     def _http(self, transport: httpx.BaseTransport | None = None) -> httpx.Client:
-        """A client on the shared connections, which stay open after it."""
+        """An HTTP client on the shared connections, which stay open when it is closed."""
         return httpx.Client(
             transport=transport or self._connections, base_url=self.url, timeout=self._timeout_s
         )
@@ -288,7 +288,7 @@ def _base_url(text: str) -> str:
 
 
 def offered_terms(http: httpx.Client, model: str | None = None) -> Terms:
-    """The terms in a gateway's answer to a small request without payment."""
+    """Get the gateway's terms by sending a small request without payment."""
     host = http.base_url.host
     try:
         answer = http.post(CHAT_PATH, json=chat_request(http, "?", model, 1))

@@ -24,7 +24,7 @@ from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
 _PAGE: Final = 100
 
 _TOKEN_SECONDS: Final = 300
-"""Enough for a page, whatever the two clocks differ by."""
+"""A token's lifetime: enough to fetch a page, even if the two clocks differ."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ def receipts(
 def spending(
     http: httpx.Client, terms: Terms, signer: Signer, payer: Address, days: int
 ) -> list[Spending]:
-    """The sums of these receipts for the last `days`, newest first. Raises GatewayUnavailable."""
+    """The spending of the last `days`, newest first. Raises GatewayUnavailable."""
     found = get_json(
         http, "/v1/usage", params={"days": days}, headers=_signed(terms, signer, payer)
     )

@@ -28,15 +28,14 @@ from rackstream.proxies import proxy_url_for
 _PAYMENT_REQUIRED: Final = 402
 
 _MAX_ATTEMPTS: Final = 5
-"""The second attempt has the requested amount. More are needed only if concurrent requests have
-used part of it.
-"""
+"""The second attempt carries the amount that the gateway asked for. More attempts are needed only
+if concurrent requests have used part of it."""
 
 _Flow = Generator[httpx.Request, httpx.Response, None]
 
 
 class _Paying:
-    """The requests to send for one paid request, independent of sync or async."""
+    """The payment protocol of one request, shared by the sync and async transports."""
 
     def __init__(self, url: str, promises: VoucherChannel) -> None:
         self._url = httpx.URL(url)
@@ -95,9 +94,8 @@ class PayingTransport(httpx.BaseTransport):
         self._transport = transport or httpx.HTTPTransport(proxy=proxy_url_for(url))
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        """Raises SpendLimitReached, OfferRefused, GatewayUnavailable or InvalidInput, besides
-        httpx's errors.
-        """
+        """Send a request and pay for it. Raises SpendLimitReached, OfferRefused,
+        GatewayUnavailable, InvalidInput, or httpx's errors."""
         if not self._paying.pays_for(request):
             return self._transport.handle_request(request)
         request.read()
@@ -132,9 +130,8 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
         self._transport = transport or httpx.AsyncHTTPTransport(proxy=proxy_url_for(url))
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        """Raises SpendLimitReached, OfferRefused, GatewayUnavailable or InvalidInput, besides
-        httpx's errors.
-        """
+        """Send a request and pay for it. Raises SpendLimitReached, OfferRefused,
+        GatewayUnavailable, InvalidInput, or httpx's errors."""
         if not self._paying.pays_for(request):
             return await self._transport.handle_async_request(request)
         await request.aread()
@@ -158,5 +155,5 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
 
 
 def _is_read(sent: httpx.Request, request: httpx.Request, answer: httpx.Response) -> bool:
-    """The final response may be a stream, which the caller reads."""
+    """Whether to read the body here. The final response may be a stream, which the caller reads."""
     return sent is not request or answer.status_code == _PAYMENT_REQUIRED

@@ -54,8 +54,7 @@ from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 SCHEME: Final = "voucher"
 
 DEFAULT_STEP_USD6: Final = 50_000
-"""Five cents: what a gateway could take without serving, in exchange for fewer repeated requests.
-"""
+"""Five cents. A larger step means fewer repeated requests, but a gateway could steal it."""
 
 _SPARE_USD6: Final = 1_000
 """A step ends this far below the limit, which leaves room for the requests' own amounts."""
@@ -164,7 +163,7 @@ class ChannelState:
 
     @classmethod
     def from_json(cls, data: object) -> ChannelState:
-        """Raises Malformed or OutOfRange, naming the field."""
+        """Parse the JSON form. Raises Malformed or OutOfRange, naming the field."""
         if not isinstance(data, Mapping):
             raise Malformed("channel", data, "an object")
         return cls(

@@ -71,9 +71,8 @@ class Wallet:
     def sign_deposit(
         self, amount_usd6: int, *, valid_before: int, token: Eip712Domain
     ) -> tuple[DepositAuthorization, Signature]:
-        """Sign a deposit to the account's own balance that anybody can submit until `valid_before`,
-        and pay the gas for. `token` is the stablecoin's signing domain.
-        """
+        """Sign a deposit to the account's own balance. Anybody can submit it until `valid_before`,
+        and the submitter pays the gas. `token` is the stablecoin's signing domain."""
         authorization = DepositAuthorization(
             self.address, self.address, amount_usd6, 0, valid_before, secrets.token_bytes(32)
         )
@@ -110,9 +109,8 @@ class Wallet:
     async def sign_session(
         self, key: Address, limit_usd6: int, expires_at: int, *, deadline: int
     ) -> tuple[SessionAuthorization, Signature]:
-        """Sign a session key's authorisation that anybody can submit until `deadline`, and pay the
-        gas for.
-        """
+        """Sign a session key's authorisation. Anybody can submit it until `deadline`, and the
+        submitter pays the gas."""
         authorization = SessionAuthorization(
             self.address,
             parse_address(key, "key"),
@@ -177,7 +175,7 @@ class Wallet:
         await self._client.send_raw(signed.raw)
         receipt = await self._client.wait_for_receipt(signed.hash, MINED_SECONDS)
         if receipt is None:
-            # It may still be mined: with its hash, the payer can look before paying again.
+            # It may still be mined. With its hash, the payer can check before paying again.
             raise ChainTimeout(f"transaction 0x{signed.hash.hex()}", MINED_SECONDS)
         if not receipt.succeeded:
             raise ContractReverted("Unknown", {"transaction": "0x" + signed.hash.hex()})

@@ -18,7 +18,7 @@ _UNIT: Final = 10**6
 _MAX_EXPONENT: Final = 77
 _FLOAT_DIGITS: Final = 15
 
-# Besides the plain space: no-break, thin and narrow no-break.
+# Commas, and plain, no-break, thin and narrow no-break spaces.
 _SEPARATOR: Final = re.compile("[, \u00a0\u2009\u202f]")
 _GROUPED: Final = re.compile(rf"\d{{1,3}}({_SEPARATOR.pattern})\d{{3}}(?:\1\d{{3}})*(?:\.\d+)?")
 _ONE_COMMA: Final = re.compile(r"\d*,\d+")
@@ -58,7 +58,7 @@ def parse_amount(value: object, field: str) -> int:
 
 
 def parse_quantity(value: object, field: str) -> int:
-    """As `parse_amount`, for shares and other things that are not dollars. Raises Malformed."""
+    """Like `parse_amount`, but for shares and other quantities. Raises Malformed."""
     if "$" in str(value):
         raise Malformed(field, value, "a quantity, not dollars")
     return parse_amount(value, field)

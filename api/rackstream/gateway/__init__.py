@@ -1,1 +1,1 @@
-"""Sells inference."""
+"""The gateway: sells inference on the clusters' model servers and collects the payments."""

@@ -49,7 +49,7 @@ _log = structlog.get_logger(__name__)
 RECEIPT_HEADER: Final = "Receipt-Id"
 
 REPEATED_HEADER: Final = "Idempotent-Replayed"
-"""Set on an answer that was sent, and charged, before."""
+"""Marks the replay of an answer that was already sent and charged."""
 
 REGION_HEADER: Final = "Rackstream-Region"
 """The regions in which a request may be served, separated by commas."""
@@ -115,7 +115,7 @@ async def _serve(
     started: float,
     claim: Claim | None,
 ) -> Response:
-    """Serve the request, and release the claim at the end of its answer."""
+    """Serve the request, and release the claim when the answer ends."""
     choices = gateway.serving.choices(inference_request, regions_of(request.headers))
     inference_request = await gateway.serving.count_input(inference_request, choices)
     costs = gateway.serving.costs(inference_request, choices)
@@ -139,7 +139,7 @@ async def _serve(
     begun = asyncio.create_task(serving, name="stream")
     try:
         await asyncio.wait([begun], timeout=KEEP_ALIVE_SECONDS)
-        # The headers confirm the payment, and one by x402 is settled only when the answer begins.
+        # The headers confirm the payment, but x402 is settled only when the answer begins.
         if begun.done() or not payment.response(None).success:
             await begun
         answer_format = inference_request.answer_format(payment.receipt_id(), gateway.now())
@@ -216,9 +216,8 @@ def _headers(
 
 
 class _PaidStream(StreamingResponse):
-    """A streamed response of at most `seconds`. It always closes its stream, even if that never
-    began.
-    """
+    """A streamed response limited to `seconds`. It always closes its stream, even an unstarted
+    one."""
 
     def __init__(
         self,

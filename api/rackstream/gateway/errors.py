@@ -13,7 +13,7 @@ OWN_TOOLS: Final = "this gateway runs no tools: offer one that your program runs
 
 
 class Unsupported(InvalidInput):
-    """`advice` says what to do instead."""
+    """The request needs a feature that the gateway lacks. `advice` says what to do instead."""
 
     code = "unsupported"
 

@@ -313,7 +313,7 @@ class Gateway:
             await self._database.close()
 
     def _leading_loops(self) -> dict[str, Callable[[], Awaitable[None]]]:
-        """The loops that only one process runs, and the loop that decides which."""
+        """The loops that only the leading process runs, and the loop that chooses that process."""
         loops: dict[str, Callable[[], Awaitable[None]]] = {
             "collect": self._collector.run,
             "settle": lambda: self._batch_settler.run(self._settings.poll_seconds),
@@ -420,7 +420,7 @@ class Gateway:
         return found
 
     async def _watch_sales(self) -> None:
-        """Export which model servers answer, and the charges that are not collected."""
+        """Export metrics: which model servers answer, and the uncollected charges."""
         while True:
             await asyncio.sleep(_SALES_SECONDS)
             servers = [
@@ -453,7 +453,7 @@ class Gateway:
         _log.info("started", chain=self._deployment.chain_id)
 
     async def _recover(self, partitions: set[int]) -> None:
-        """Finish what the last owner of these partitions has left."""
+        """Finish the work that the previous owner of these partitions left unfinished."""
         await JournalStore(self._database, partitions).close_open()
         if LEAD in partitions:
             await self._reservations.recover()
@@ -472,7 +472,7 @@ class Gateway:
     async def _adopt(self, fleet: Fleet) -> None:
         """Serve another fleet from now on. Raises ConfigurationError or Unavailable."""
         await self._require_registered(fleet)
-        # Before it is served: a new quote's signer may be no operator, and a new server leased.
+        # Check first: a new quote's signer may not be an operator, and a new server may be leased.
         await ClusterMonitor(fleet, self._client, self._deployment, self._clock).refresh()
         leases = LeaseMonitor(fleet, self._client, self._deployment)
         await leases.refresh(self._clock.now())

@@ -95,8 +95,7 @@ class Terms:
 
     def voucher_offer(self, max_usd6: int, refusal: PaymentRefused) -> Offer:
         """Offer payment by voucher for a request that costs at most `max_usd6`. `refusal` says why
-        the last payment was rejected.
-        """
+        the last payment was rejected."""
         extra: dict[str, Any] = {
             "gateway": self.gateway,
             "name": self.domain.name,
@@ -211,11 +210,10 @@ class PaymentMethods:
         )
 
     def request_name(self, headers: Mapping[str, str], request_hash: Digest) -> RequestName | None:
-        """The name under which the client may send this request again, which it chose by the header
-        `Idempotency-Key` or x402's extension `payment-identifier`; None without either.
+        """Identify a request that the client may repeat, by the header `Idempotency-Key` or x402's
+        extension `payment-identifier`. Returns None if it has neither.
 
-        The payment itself is no name: an x402 payment is public once it is settled.
-
+        The payment cannot serve as the name, because an x402 payment is public once it is settled.
         Raises InvalidInput, BadSignature or BadApiKey if the payment is invalid.
         """
         header, text = headers.get(PAYMENT_SIGNATURE_HEADER), headers.get(IDEMPOTENCY_HEADER)
@@ -335,9 +333,7 @@ def channel_payer(headers: Mapping[str, str]) -> Address | None:
 
 @lru_cache(maxsize=256)
 def _payment_of(header: str) -> Payment:
-    """The payment in a header, which is read twice for each request: for its name, and to accept
-    it.
-    """
+    """Parse a payment header. Each request needs it twice: for its name, and to accept it."""
     return Payment.from_header(header)
 
 

@@ -1,4 +1,4 @@
-"""The endpoints for receipts, and for the batches that have them on chain."""
+"""The endpoints for receipts, and for the batches that commit to them on chain."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ async def get_batches(
         Query(pattern=f"^{BATCH_ID_PATTERN}$", description="Only batches formed before this one."),
     ] = None,
 ) -> dict[str, Any]:
-    """Newest first. `next` is the value of `before` for the next page; null on the last one."""
+    """Newest first. Pass `next` as `before` to get the next page; it is null on the last page."""
     mark_unpaid(request)
     place = None if before is None else parse_batch_id(before)
     found = await gateway_of(request).published_batches.newest(limit + 1, place)

@@ -1,4 +1,4 @@
-"""The endpoints: inference, which is paid, payment channels and operations."""
+"""The endpoints for paid inference, payment channels and monitoring."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _ANSWERS: Final[dict[int | str, dict[str, Any]]] = {
 
 
 def _paid_body(endpoint: Endpoint) -> dict[str, Any]:
-    """Document an endpoint's request, and for directories that it is paid by x402."""
+    """Describe a paid endpoint's request for OpenAPI, and mark it as x402 for directories."""
     example = example_request(endpoint, "rackstream-ngram")
     schema = {
         "type": "object",
@@ -96,7 +96,7 @@ async def post_messages(request: Request) -> Response:
     openapi_extra={"requestBody": _paid_body(Endpoint.MESSAGES)["requestBody"]},
 )
 async def post_count_tokens(request: Request) -> dict[str, int]:
-    """The model server's own count, or an estimate if it cannot count. This is free."""
+    """Returns the model server's token count, or an estimate if it cannot count. This is free."""
     return {"input_tokens": await _count(request, Endpoint.MESSAGES)}
 
 
@@ -107,7 +107,7 @@ async def post_count_tokens(request: Request) -> dict[str, int]:
     openapi_extra={"requestBody": _paid_body(Endpoint.RESPONSES)["requestBody"]},
 )
 async def post_input_tokens(request: Request) -> dict[str, Any]:
-    """The model server's own count, or an estimate if it cannot count. This is free."""
+    """Returns the model server's token count, or an estimate if it cannot count. This is free."""
     tokens = await _count(request, Endpoint.RESPONSES)
     return {"object": "response.input_tokens", "input_tokens": tokens}
 

@@ -41,7 +41,7 @@ PROGRESS_SECONDS: Final = 5.0
 
 
 def create_server(client: Client) -> MCPServer[Any]:
-    """A server with the tools, which pay with this client."""
+    """Create an MCP server whose tools pay with this client."""
     server: MCPServer[Any] = MCPServer(
         "rackstream",
         title="Rackstream",
@@ -120,7 +120,7 @@ class InferenceTools:
             finally:
                 progress.cancel()
         self._answers.append(answered)
-        # A model cannot guess the mark, so its answer cannot pretend to end.
+        # A model cannot guess the delimiter, so it cannot fake the end of its answer.
         mark = f"=== {token_hex(8)} ==="
         is_cut = answered.finish_reason == "length"
         return "\n".join(

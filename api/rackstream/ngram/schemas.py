@@ -22,12 +22,12 @@ DEFAULT_DIMENSIONS: Final = 256
 _SEED = Annotated[int, Field(ge=-(2**63), lt=2**63)]
 _STOP = Annotated[str, Field(min_length=1, max_length=256)]
 
-# A gateway has a prompt counted just before it sends it.
+# A gateway asks for a prompt's token count just before it sends the same prompt.
 _count_prompt = lru_cache(maxsize=16)(count_tokens)
 
 
 class ContextTooLong(InvalidInput):
-    """Has the `code` that OpenAI's clients expect."""
+    """The request exceeds the context. The error has the `code` that OpenAI's clients expect."""
 
     code = "context_length_exceeded"
 
@@ -142,7 +142,7 @@ class ChatRequest(_Generating):
 
     @property
     def limit(self) -> int | None:
-        """None: the answer may fill the context."""
+        """The maximum tokens of the answer; None if it may fill the context."""
         return self.max_completion_tokens or self.max_tokens
 
 

@@ -55,7 +55,7 @@ _CONTRACTS: Final = (
 
 
 def main() -> int:
-    # Batches trigger full collections, which would otherwise examine all that was imported.
+    # Batches trigger full garbage collections, which would otherwise scan every imported module.
     gc.freeze()
     gc.set_threshold(20_000)
     parser = service_parser("oracle", OracleSettings)
@@ -127,7 +127,7 @@ def _deployment(settings: OracleSettings) -> Deployment:
 
 
 def _archive(settings: OracleSettings) -> Archive | None:
-    """Raises ConfigurationError."""
+    """Open the configured archive, if any. Raises ConfigurationError."""
     return open_archive(settings.archive, settings.archive_keys()) if settings.archive else None
 
 

@@ -49,7 +49,7 @@ from rackstream.types import (
 )
 
 _MAX_NAMED: Final = 4
-"""Agents, and GPUs of each, that a finding names."""
+"""A finding names at most this many agents, and this many GPUs of each agent."""
 
 _SERVICE: Final = "reporter"
 _PREFIX: Final = "RACKSTREAM_ORACLE_"
@@ -57,7 +57,7 @@ _PREFIX: Final = "RACKSTREAM_ORACLE_"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The reporter to check."""
+    """The settings and contracts of the reporter to check."""
 
     settings: OracleSettings
     signer: SigningAccount
@@ -312,9 +312,8 @@ async def _peers(
 async def _manifests(
     plan: Plan, client: ChainClient, http: httpx.AsyncClient, *, is_running: bool
 ) -> Finding:
-    """Clusters whose GPU manifests, current or scheduled, no reporter has. One that has a manifest
-    passes it on.
-    """
+    """Find clusters with a current or scheduled GPU manifest that no reporter has. One reporter is
+    enough, since it passes the manifest on."""
     running = [Peer(one, url, http) for one, url in plan.peers.items()]
     if is_running:
         running.append(
@@ -358,7 +357,7 @@ async def _gpu_sets(registry: ClusterRegistry, number: int, epoch: Epoch) -> dic
 
 
 async def _has_manifest(peer: Peer, cluster_id: int, root: Digest) -> bool | None:
-    """None if the peer does not answer."""
+    """Whether the peer has the manifest; None if it does not answer."""
     try:
         return await peer.has_manifest(ClusterId(cluster_id), root)
     except (Unavailable, InvalidInput):

@@ -28,7 +28,7 @@ from rackstream.types import MAX_BATCH_BYTES, MAX_BULK_BATCHES, MAX_BULK_BYTES
 
 MAX_WAITING_BYTES: Final = 32 * 1024 * 1024
 
-# A batch waits this long for others.
+# A batch waits this long for others to share its request.
 _COLLECT_SECONDS: Final = 0.05
 
 _PARALLEL_REQUESTS: Final = 4
@@ -41,7 +41,7 @@ class Answer(NamedTuple):
 
 
 class Relay:
-    """`run` is its loop."""
+    """Collects the agents' batches and sends them in bulk. `run` is its loop."""
 
     def __init__(self, reporter: str, client: httpx.AsyncClient | None = None) -> None:
         self._reporter = reporter.rstrip("/")
@@ -106,7 +106,7 @@ class Relay:
         try:
             answers = await self._send([body for body, _ in taken])
         except (httpx.HTTPError, ValueError, KeyError, TypeError) as error:
-            # Never a final refusal: the agents would drop batches that the reporter has not seen.
+            # Never refuse for good: agents would drop batches that the reporter has not seen.
             problem = problem_members(self._unavailable(reason_of(error)))
             answers = [Answer(HTTPStatus.SERVICE_UNAVAILABLE, json.dumps(problem).encode())]
             answers *= len(taken)

@@ -372,7 +372,7 @@ class Reporter:
         watch.on_block(lambda: self.metrics.base_fee.set(watch.snapshot.block.base_fee))
 
     async def run(self) -> None:
-        """Run until cancelled. Raises as `run_service`."""
+        """Run until cancelled. Raises the same errors as `run_service`."""
         poll = self._settings.poll_ms / 1_000
         follow = {"directory": lambda: self._directory.follow(self._exchange_urls)}
         try:
@@ -406,7 +406,7 @@ class Reporter:
             await self._close()
 
     def evidence(self, epoch: Epoch) -> Evidence:
-        """The implementation for the rules of `epoch`."""
+        """The `Evidence` implementation for the rules of `epoch`."""
         is_sharded = self.schedule.rules_at(epoch).is_sharded
         return self.sharded_evidence if is_sharded else self.listed_evidence
 

@@ -129,7 +129,7 @@ class GpuRows:
 
 
 def _without_derived(names: Mapping[int, str]) -> dict[int, str]:
-    """One column for each GPU: its plain one, or else its mean. "Total" and the like are no GPU."""
+    """Keep one column per GPU: its plain value, or else its mean. Drop totals and the like."""
     by_gpu: dict[str, list[tuple[int, int]]] = {}
     for index, name in names.items():
         found = _STATISTIC.findall(name)  # "" for each statistic other than a mean
@@ -183,7 +183,7 @@ class _Values:
         self._known = {} if known is None else known
 
     def parse(self, text: str, row: int) -> int | None:
-        """None if the cell has no reading."""
+        """Parse a cell; None if it has no reading."""
         if text in self._known:
             return self._known[text]
         number = self._parse(text.strip(), row)

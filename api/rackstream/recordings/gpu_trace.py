@@ -32,7 +32,7 @@ from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.types import BPS, MAX_SAMPLE_INTERVAL_MS, MIN_SAMPLE_INTERVAL_MS, GpuId
 
 MAX_SAMPLES = 50_000_000
-"""Repeated samples count too."""
+"""The limit includes repeated samples."""
 
 MAX_GPUS = 1_000_000
 
@@ -44,10 +44,10 @@ MAX_INTERVAL_MS = 86_400_000
 """One day. Samples at longer intervals contain no information about single hours."""
 
 SHORT_INTERVAL_MS = 100
-"""Shorter gaps are probably between GPUs: those of one board share its serial number."""
+"""Shorter gaps probably lie between different GPUs, which share their board's serial number."""
 
 LONG_INTERVAL_MS = 900_000
-"""Intervals from here on are probably a wrong unit of time."""
+"""An interval this long probably means a wrong unit of time."""
 
 
 @dataclass(frozen=True, slots=True)

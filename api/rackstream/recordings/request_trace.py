@@ -48,7 +48,7 @@ MAX_SPAN_US: Final = 31 * 86_400 * 1_000_000
 _MILLION: Final = 1_000_000
 
 _FIRST_UNIX_TIME_US: Final = 10**9 * _MILLION
-"""Smaller numbers count from the start of a recording, in a unit that they do not show."""
+"""Smaller timestamps count from the start of the recording, in an unknown unit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +182,7 @@ class _Tokens:
         self._known: dict[str, int | None] = {}
 
     def parse(self, text: str, row: int) -> int | None:
-        """None if the cell has no reading."""
+        """Parse a cell; None if it has no reading."""
         if text not in self._known:
             self._known[text] = self._parse(text, row)
         return self._known[text]

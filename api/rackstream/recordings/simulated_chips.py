@@ -51,7 +51,7 @@ def entry_of(evidence: Evidence) -> dict[str, str]:
 
 
 def _certificates(family: str, pdi: str) -> tuple[bytes, ...]:
-    """Each party is a common name and the name of its key."""
+    """Build a chip's certificate chain. Each party is a common name and the name of its key."""
     firmware = (f"{family} A01 GSP FMC LF", f"{pdi} firmware")
     boot_rom = (f"{family} A01 GSP BROM", pdi)
     provisioner, identity, root = ((f"Simulated {name}", name) for name in _AUTHORITIES)

@@ -41,7 +41,7 @@ _SIGN = insert(signatures).on_conflict_do_update(
     set_={"signature": insert(signatures).excluded.signature},
     where=signatures.c.signature.is_(None),
 )
-# Different batches can have the same root. Keep the ones that were verified last.
+# Different batches can have the same root. Keep the proposal that was verified last.
 _KEEP_PROPOSAL = insert(proposals).on_conflict_do_update(
     index_elements=[proposals.c.root], set_={"content": insert(proposals).excluded.content}
 )

@@ -1,9 +1,10 @@
-"""Writes the index of past events: the events themselves, and what follows from them.
+"""Writes the index of past events: the events themselves, and the state derived from them.
 
-The newest row of `chain_blocks` is the position: everything until that block was read. It is stored
-in the same transaction as the events, so that a process can be killed at any moment. What follows
-from events is stored as a row for each block that changed it. A reorganisation therefore deletes
-rows and computes nothing anew, and the state at any earlier second is known.
+The newest row of `chain_blocks` is the position: everything up to that block was read. It is stored
+in the same transaction as the events, so that a process can be killed at any moment.
+
+Derived state has a row for each block that changed it. A reorganisation therefore only deletes
+rows, and the state at any earlier second is known.
 """
 
 from __future__ import annotations
@@ -149,7 +150,7 @@ from unnest(
 where a.ctid = newest.ctid
 """
 
-# A wallet that replaces a lost one takes over what that one has claimed, but not its capital.
+# A replacement wallet inherits the lost wallet's claimed income, but not its capital.
 _PAID_TO_OWNER: Final = """
 with recursive family(account) as (
     select cast(:owner as bytea)
@@ -240,9 +241,8 @@ class ChainIndexStore:
         return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
-        """An account of the first owner from these 20 bytes on, or of the first of all; None if
-        there are none. Random bytes give a random account.
-        """
+        """The account of the first owner at or after the address `near`, wrapping around; None if
+        there are no accounts. Random bytes give a random account."""
         query = (
             "select cluster_id, owner, payee from income_accounts where until_block is null"
             " and owner = (select owner from income_accounts where until_block is null"
@@ -270,7 +270,7 @@ class ChainIndexStore:
                 )
 
     async def advance(self, batch: IndexBatch, before: IndexedBlock | None) -> None:
-        """Add a batch in one transaction. `before` is the position until now."""
+        """Add a batch in one transaction. `before` is the previous position."""
         async with self.database.writing() as connection:
             await _add_blocks(connection, batch.blocks)
             if before is not None and batch.blocks and batch.blocks[-1].number > before.number:

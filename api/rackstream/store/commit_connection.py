@@ -30,7 +30,7 @@ class CommitConnection:
         admit: Callable[[WatchedConnection], Awaitable[None]],
         lock_key: tuple[int, int],
     ) -> None:
-        """`connect` returns connections in autocommit mode. `admit` raises if one may not write."""
+        """`connect` returns connections in autocommit mode. `admit` raises if writing is barred."""
         self._connect = connect
         self._admit = admit
         self._lock_key = lock_key
@@ -52,7 +52,7 @@ class CommitConnection:
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
-        """Release the lock, and let commits wait: a new connection would take it again."""
+        """Release the lock, and block commits, since a new connection would take it again."""
         async with self._turn:
             await self._drop()
             yield
@@ -79,7 +79,7 @@ class CommitConnection:
 
 
 def _is_stale(connection: WatchedConnection) -> bool:
-    """Whether the server may soon close the idle connection, or has: then it has unread data."""
+    """Whether the server may soon close the idle connection, or already has."""
     if connection.idle_seconds > connection.timeouts.session_seconds / 2:
         return True
     return bool(select.select([connection.fileno()], [], [], 0)[0])

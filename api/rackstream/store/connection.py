@@ -62,12 +62,11 @@ _SERVER_IS_FULL: Final = ("too many", "connection slots")
 
 @dataclass(frozen=True, slots=True)
 class Timeouts:
-    """Limits of silence.
+    """Timeouts for a server or client that stops responding.
 
-    Attributes:
-        answer_seconds: The client waits this long for a new connection, and for an answer before it
-            asks whether the server is working on one. libpq waits at least 2 s for a connection.
-        session_seconds: The server ends a session that holds locks and is silent for this long.
+    The client waits `answer_seconds` for a new connection (libpq waits at least 2 s). It waits as
+    long for an answer before it checks whether the server is still working. The server ends a
+    session that holds locks and is silent for `session_seconds`.
     """
 
     answer_seconds: float = 5.0
@@ -79,7 +78,7 @@ class WatchedConnection(psycopg.AsyncConnection):
 
     timeouts: Timeouts
     _options: Mapping[str, Any]
-    # The server's process. None until it is known, and for the connection that asks about another.
+    # The server's process id. None until it is known, and on a connection that checks another.
     _pid: int | None = None
     _active_at = 0.0
     _watch: asyncio.TimerHandle | asyncio.Task[None] | None = None
@@ -143,10 +142,10 @@ class WatchedConnection(psycopg.AsyncConnection):
 
     @property
     def is_surely_alive(self) -> bool:
-        """Whether it has just been used, and the server has not closed it since."""
+        """Whether the connection was just used, and the server has not closed it since."""
         if self.closed or self.idle_seconds > _TRUSTED_SECONDS:
             return False
-        # An idle connection receives nothing but the server's farewell.
+        # An idle connection receives data only when the server closes it.
         arrivals = select.poll()
         arrivals.register(self.fileno(), select.POLLIN)
         return not arrivals.poll(0)

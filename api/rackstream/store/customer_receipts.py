@@ -39,7 +39,7 @@ _PAGE: Final = text(
 _STEP: Final = 10_000
 _PAUSE_SECONDS: Final = 10.0
 
-# The receipts of the keys in `keys` that are not in the sums, in the form of the sums.
+# The receipts of `keys` that are not yet in the daily sums, in the same form as those sums.
 _UNSUMMED: Final = (
     "select r.* from keys cross join lateral (select payer, key, served_at / 86400 as day, model,"
     ' 1 as requests, "inputTokens" as input_tokens, "outputTokens" as output_tokens, charge_usd6,'
@@ -157,7 +157,7 @@ class DailySpending:
                 await asyncio.sleep(_PAUSE_SECONDS)
 
     async def add(self, limit: int = _STEP) -> bool:
-        """Update the sums of the keys of the next `limit` receipts. Returns whether more wait."""
+        """Add the next `limit` receipts to their keys' sums. Returns whether more are waiting."""
         async with self._database.writing() as connection:
             # A former leader may not have finished. Readers are not blocked.
             await connection.execute(text("lock table daily_spending in exclusive mode"))

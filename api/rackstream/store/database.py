@@ -59,7 +59,7 @@ HEAD: Final = "0024"
 POOL_SIZE: Final = 8
 POOL_TIMEOUT_SECONDS: Final = 5.0
 
-# Held by whoever creates the tables or sets the owner.
+# The lock for creating the tables and for setting the owner.
 _SETUP_LOCK: Final = "pg_advisory_xact_lock(0, 2)"
 
 _MIGRATING: Final = threading.Lock()
@@ -121,7 +121,7 @@ class Database:
             async_creator=partial(self._connect, autocommit=False),
             pool_size=POOL_SIZE,
             max_overflow=0,
-            # The connection that was used last has its statements prepared, and needs no ping.
+            # The most recently used connection has its statements prepared, and needs no ping.
             pool_use_lifo=True,
             pool_timeout=POOL_TIMEOUT_SECONDS,
         )
@@ -176,7 +176,7 @@ class Database:
         with translated_errors():
             async with self._engine.connect() as connection:
                 await connection.execution_options(isolation_level="REPEATABLE READ")
-                # It ends with a commit: after a rollback, psycopg plans every query again.
+                # End with a commit: after a rollback, psycopg plans every query again.
                 async with connection.begin():
                     yield connection
 
@@ -331,7 +331,7 @@ def revisions() -> frozenset[str]:
 
 @lru_cache(maxsize=256)
 def _compiled(query: Select[*tuple[Any, ...]]) -> tuple[bytes, dict[str, object]]:
-    """A query's text, and the values of the parameters that have one."""
+    """Compile a query to its text and the values of its bound parameters."""
     compiled = query.compile(dialect=PGDialect_psycopg())  # type: ignore[no-untyped-call]
     constants = {name: value for name, value in compiled.params.items() if value is not None}
     return compiled.string.encode(), constants

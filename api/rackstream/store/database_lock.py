@@ -40,7 +40,7 @@ _KEY: Final = 0x7261636B
 _WRITERS: Final = (0, 3)
 _TOKEN_CLASS: Final = 1
 
-# Of a process that shares the lock; the second half of each key is its id.
+# The lock keys of a process that shares the database. The second half of each key is its id.
 _PRESENCE_CLASS: Final = 2
 _WRITERS_CLASS: Final = 3
 _COMMITS_CLASS: Final = 4
@@ -51,7 +51,7 @@ _HEARTBEATS_PER_TIMEOUT: Final = 20
 # notice a killed process, so a newcomer tries at least this often.
 _MISSED_HEARTBEATS: Final = 3
 
-# Other clients of a busy pooler can hide in one check that it shares sessions.
+# On a busy pooler, other clients can make a single check miss that sessions are shared.
 _SESSION_CHECKS: Final = 3
 
 _LOCKS: Final = """
@@ -245,7 +245,7 @@ class DatabaseLock:
 
 
 class SharedLock(DatabaseLock):
-    """The right to write beside other processes with such a lock, but none with the exclusive one.
+    """The right to write alongside other shared holders. It excludes the exclusive lock.
 
     `keep` raises Conflict if the others have evicted this process while it was without the lock.
     """

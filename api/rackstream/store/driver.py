@@ -24,6 +24,6 @@ async def driver(
 async def fetch(
     connection: WatchedConnection, query: LiteralString, values: Mapping[str, object]
 ) -> list[tuple[Any, ...]]:
-    """All rows of a query. It is planned each time: the tables change their size within minutes."""
+    """Fetch all rows. The query is planned each time, since table sizes change within minutes."""
     cursor = await connection.execute(query, values, binary=True, prepare=False)
     return await cursor.fetchall()

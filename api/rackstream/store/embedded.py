@@ -1,4 +1,4 @@
-"""Runs a PostgreSQL server of its own for a service, for machines where none is set up.
+"""Runs a private PostgreSQL server for a service, on machines where none is set up.
 
 It is the default for the demo, tests and development. In production, use your own server; the rest
 of the code does not distinguish them.

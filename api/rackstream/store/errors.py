@@ -48,7 +48,7 @@ class DatabaseOfAnother(ConfigurationError):
 
 
 class DatabaseReadOnly(StoreUnavailable):
-    """Services wait, because a server is read-only for a while during a failover."""
+    """The server is read-only. Services wait, because that is temporary during a failover."""
 
     def __init__(self) -> None:
         super().__init__(

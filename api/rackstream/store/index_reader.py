@@ -34,8 +34,8 @@ EventPlace = tuple[int, int]
 """A block number and the event's index in that block."""
 
 Position = tuple[IndexedBlock, bool]
-"""The last block that was read, and whether the events of all contracts were read until there:
-those of a new cluster's share follow a moment later."""
+"""The last block that was read, and whether all contracts were read up to it. The events of a new
+cluster's share are read a moment later."""
 
 _NEWEST_PLACE: Final = (2**62, 0)
 
@@ -142,8 +142,10 @@ select owner, balance from (
 
 @dataclass(frozen=True, slots=True)
 class IndexedAccount:
-    """An account of a share and the share's stream, at a second. `place` is the second's in the
-    request, from 0 on. `is_own` is false for income that another owner has assigned.
+    """The state of an account and of its share's stream at a Unix second.
+
+    `place` is the index of that second in the request. `is_own` is false for income that another
+    owner has assigned.
     """
 
     place: int
@@ -162,7 +164,7 @@ class IndexSnapshot:
         self._families: dict[Address, tuple[list[int], list[bytes]]] = {}
 
     async def position(self) -> Position | None:
-        """None before the first block."""
+        """The index's position; None before the first block."""
         return _position_in(await self._rows(_POSITION))
 
     async def blocks_before(self, seconds: Sequence[int]) -> list[int]:
@@ -195,7 +197,7 @@ class IndexSnapshot:
     async def holders(
         self, cluster_id: ClusterId, block: int, after: tuple[int, Address] | None, limit: int
     ) -> list[tuple[Address, int]]:
-        """Holders and their shares after a block, largest first, from the one behind `after` on."""
+        """A page of holders and their shares at a block, largest first, starting after `after`."""
         balance, owner = (2**62, b"") if after is None else (after[0], address_bytes(after[1]))
         rows = await self._rows(
             _HOLDERS, cluster_id=cluster_id, block_number=block, balance=balance, owner=owner,
@@ -249,8 +251,7 @@ class IndexSnapshot:
         self, cluster_id: ClusterId, topics: Sequence[bytes], block: int, among: int
     ) -> list[tuple[int, bytes, bytes, bytes]]:
         """Time, transaction, topics and data of the events with these first topics, newest first.
-        It searches the blocks of a cluster's `among` latest events.
-        """
+        Only the blocks of the cluster's last `among` events are searched."""
         rows = await self._rows(
             "select mined_at, tx_hash, topics, data from chain_events"
             " join chain_blocks on number = block_number"
@@ -302,15 +303,15 @@ class IndexReader:
             yield IndexSnapshot(connection)
 
     async def clusters_of(self, account: Address) -> tuple[Position | None, list[ClusterId]]:
-        """The clusters whose shares an address has or had. A portfolio's other readings wait for
-        this, so it takes one round trip. Raises StoreUnavailable."""
+        """The clusters whose shares an address has or had. The rest of a portfolio query waits for
+        this, so it uses a single round trip. Raises StoreUnavailable."""
         async with driver(self._database.reading()) as connection:
             rows = await _rows(connection, _CLUSTERS_OF, account=address_bytes(account))
         return _position_in(rows), rows[0].clusters if rows else []
 
 
 async def _rows(connection: WatchedConnection, query: str, **values: object) -> list[Any]:
-    # SQLAlchemy would take longer than the queries.
+    # Bypass SQLAlchemy, which would take longer than the queries themselves.
     cursor = connection.cursor(binary=True, row_factory=namedtuple_row)
     return await (await cursor.execute(query.encode(), values)).fetchall()
 

@@ -126,12 +126,12 @@ class JournalStore:
     """The journal of one gateway."""
 
     def __init__(self, database: Database, partitions: Collection[int] = range(LEAD + 1)) -> None:
-        """`partitions` are those of this process; they may change."""
+        """`partitions` are the ones that this process owns; they may change."""
         self._database = database
         self._partitions = partitions
 
     async def write(self, entries: Sequence[JournalEntry]) -> None:
-        """Write all entries or none. After StoreUnavailable it is unknown which of the two."""
+        """Write all entries or none. After StoreUnavailable, the outcome is unknown."""
         promised: dict[tuple[Address, Address], JournalEntry] = {}
         spent: dict[tuple[Address, Address], int] = {}
         newest: dict[bytes, StoredReceipt] = {}
@@ -237,7 +237,7 @@ def _channel(row: Row[*tuple[Any, ...]]) -> StoredChannel:
 
 
 def stored_receipt(row: Row[*tuple[Any, ...]]) -> StoredReceipt:
-    """A row of `receipts`."""
+    """Convert a row of `receipts`."""
     payer, key = to_address(row.payer), to_address(row.key)
     work = Work(ClusterId(row.cluster_id), Digest(row.model_id))
     return record_of(StoredReceipt, row, payer=payer, key=key, work=work)

@@ -19,7 +19,7 @@ from rackstream.types import Address
 PAYER_PARTITIONS: Final = 64
 
 LEAD: Final = PAYER_PARTITIONS
-"""The partition of all that belongs to no channel: x402 payments, collections and refunds."""
+"""The partition for work that belongs to no channel: x402 payments, collections and refunds."""
 
 _SENDING_LOCK: Final = text("select pg_advisory_xact_lock(0, 4)")
 
@@ -102,10 +102,10 @@ class ProcessStore:
 
     @asynccontextmanager
     async def sending(self) -> AsyncIterator[None]:
-        """Take turns with the other processes at the account's next nonce.
+        """Hold the turn to use the account's next nonce, excluding the other processes.
 
         If a node is so slow that the server ends the turn, two processes may sign for one nonce.
-        The sender repeats the call whose transaction was displaced.
+        The sender then repeats the call whose transaction was displaced.
         """
         async with self._database.writing() as connection:
             await connection.execute(_SENDING_LOCK)

@@ -27,7 +27,7 @@ _DUE = (
     " left join collected using (payer, key, cluster_id, model_id)"
 )
 
-# The newest receipts stay, as far as the channel's dues cover them.
+# The newest receipts stay uncollected, as far as the channel's dues cover them.
 _WRITE_OFF = text(
     "with lost as (insert into collections (root, calldata, content, leaf_count, formed_at_ms,"  # noqa: S608
     " collected_usd6) values ('', '', '[]', 0, :at_ms, 0) returning id),"
@@ -81,7 +81,7 @@ class Collection:
 
     @property
     def is_lost(self) -> bool:
-        """Whether it stands for a batch of which only the chain knows (`write_off`)."""
+        """Whether this stands for a batch that is on chain, but lost here (see `write_off`)."""
         return not self.root
 
 

@@ -103,7 +103,7 @@ class AcceptedPayment:
 
     @property
     def work(self) -> Work:
-        """The work that is paid for. Only for a cluster of this gateway."""
+        """The work that is paid for. Defined only for a cluster of this gateway."""
         assert self.cluster_id is not None
         return Work(self.cluster_id, self.model_id)
 
@@ -127,13 +127,13 @@ class Batch:
 
     @property
     def work(self) -> Work:
-        """The work that is paid for. Only for a cluster of this gateway."""
+        """The work that is paid for. Defined only for a cluster of this gateway."""
         assert self.cluster_id is not None
         return Work(self.cluster_id, self.model_id)
 
     @property
     def purpose(self) -> str:
-        """The purpose of its transactions."""
+        """The `purpose` under which the batch's transactions are stored."""
         does = "allocate" if self.state is BatchState.ALLOCATING else "settle"
         return f"{does}/{self.id}"
 

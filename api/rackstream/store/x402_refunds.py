@@ -35,8 +35,9 @@ _IS_OWED: Final = and_(
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """The unused part of a payment, in 10⁻⁶ dollars, and its receipt. It was not refunded before
-    `from_block`, at which the payment was accepted.
+    """The unused part of a payment, in 10⁻⁶ dollars, and its receipt.
+
+    The payment was accepted at `from_block`, so no refund can be in an earlier block.
     """
 
     payer: Address
@@ -62,7 +63,7 @@ class Refund:
 
     @property
     def purpose(self) -> str:
-        """The purpose of its transactions."""
+        """The `purpose` under which the refund's transactions are stored."""
         return f"refund/{self.id}"
 
 

@@ -61,9 +61,8 @@ class KnownReceipt(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """`compared` payers and `unknown` ones, whose receipts are missing; what was collected beyond
-    the receipts of the first.
-    """
+    """The numbers of payers that were `compared`, and that are `unknown` for lack of receipts.
+    `excess` lists the amounts collected beyond the compared payers' receipts."""
 
     compared: int
     unknown: int
@@ -100,9 +99,9 @@ class Charges:
         self._charged = Counter[KeyChannel]()
         self._reported = Counter[KeyChannel]()
         self._unknown: set[Address] = set()
-        """Gateways with a leaf of which the receipt is missing."""
+        """Gateways that published a leaf whose receipt is missing."""
         self._without_leaves: set[Address] = set()
-        """Gateways of which all leaves of a batch are missing."""
+        """Gateways with a batch whose leaves are missing."""
         self.counted: set[Digest] = set()
         """Leaves of receipts that are under a root of their gateway."""
 
@@ -144,7 +143,7 @@ class Charges:
         return Comparison(compared, unknown, excess)
 
     def _is_complete(self, channel: KeyChannel, beyond_usd6: int, at: int) -> bool:
-        """Whether no missing receipt can explain this amount."""
+        """Whether the known receipts are complete enough to call this amount an excess."""
         if channel.gateway in self._without_leaves:
             not_counted = self._given[channel] - self._charged[channel]
             if beyond_usd6 <= not_counted:
@@ -182,7 +181,7 @@ class Charges:
             if receipt is not None:
                 charged[payment.payer] += min(receipt.charge_usd6, payment.amount_usd6)
             elif unused_hash_of(payment.payer, nonce) not in under_root and not is_complete:
-                # Its receipt can charge all of it.
+                # The missing receipt could account for the whole payment.
                 charged[payment.payer] += payment.amount_usd6
                 incomplete.add(payment.payer)
         excess = []

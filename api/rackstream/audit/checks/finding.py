@@ -56,7 +56,7 @@ class Line:
 
     @classmethod
     def at_least(cls, name: str, minimum_usd6: int, found_usd6: int) -> Line:
-        """An amount that agrees unless it is below a minimum."""
+        """A line that agrees if the amount found is at least the minimum."""
         return cls(name, max(minimum_usd6, found_usd6), found_usd6)
 
     @property
@@ -64,7 +64,7 @@ class Line:
         return self.computed == self.found
 
     def to_json(self) -> dict[str, str | bool]:
-        """Numbers are strings, because they can exceed 2^53 − 1."""
+        """Encode the line. Numbers are strings, because they can exceed 2^53 − 1."""
         return {
             "name": self.name,
             "computed": str(self.computed),
@@ -76,7 +76,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """The transaction that a finding is about; unknown for what is no single transaction's."""
+    """The transaction that a finding is about, if there is a single one."""
 
     block: int | None = None
     tx_hash: Digest | None = None

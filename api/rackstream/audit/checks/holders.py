@@ -26,10 +26,10 @@ from rackstream.types import Address, ClusterId
 _PARALLEL: Final = 8
 
 _MINING_SECONDS: Final = 0.5
-"""While Anvil mines a block, it answers for the one before with the new block's time."""
+"""While Anvil mines a block, it answers with the previous state but the new block's time."""
 
 _GROUP: Final = 500
-"""Holders whose state is read before their findings are returned."""
+"""The number of holders that are read before their findings are returned."""
 
 
 @dataclass(slots=True)

@@ -45,7 +45,7 @@ _MAX_FILE_BYTES = 1_000_000_000
 
 @dataclass(frozen=True, slots=True)
 class FaultyReceipt:
-    """A receipt that its gateway did not sign like this. `leaf` is the one that the file names."""
+    """A receipt with an invalid signature. `leaf` is the leaf that its file names."""
 
     name: str
     leaf: Digest | None
@@ -53,9 +53,8 @@ class FaultyReceipt:
 
 
 class ReceiptSource:
-    """The batches and receipts that an audit was given. `domain` is `gateway_domain`'s; `gateways`
-    are URLs.
-    """
+    """The batches and receipts that an audit was given. `domain` comes from `gateway_domain`.
+    `gateways` are URLs."""
 
     def __init__(self, domain: Eip712Domain, gateways: Sequence[str] = ()) -> None:
         self._domain = domain
@@ -66,7 +65,7 @@ class ReceiptSource:
         self._batches: dict[tuple[Address, Digest], PublishedBatch] = {}
         self.receipts: dict[Digest, KnownReceipt] = {}
         self.listed_until: dict[KeyChannel, int] = {}
-        """The newest receipt's Unix second for each key whose list was given to its last page."""
+        """For each key whose receipts were given completely, the Unix second of the newest."""
         self.faulty: list[FaultyReceipt] = []
 
     async def close(self) -> None:
@@ -99,7 +98,7 @@ class ReceiptSource:
         return parse_json(response.content, "answer")
 
     async def _get(self, url: str) -> httpx.Response:
-        """Try again while the gateway gets too many requests. Raises HTTPError."""
+        """GET a URL, and retry while the gateway limits the rate. Raises HTTPError."""
         for _ in range(_TRIES):
             response = await self._client.get(url)
             if response.status_code != HTTPStatus.TOO_MANY_REQUESTS:
@@ -108,7 +107,7 @@ class ReceiptSource:
         return response.raise_for_status()
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
-        """Note the account of the gateway at a URL. It answers also while it is not ready."""
+        """Record the account of the gateway at a URL. It answers even while it is not ready."""
         try:
             ready = (await self._client.get(f"{url}/readyz")).json()
             found[parse_address(ready["gateway"], "gateway")] = url
@@ -124,10 +123,8 @@ class ReceiptSource:
             self._batches[key] = batch
 
     def add_folder(self, folder: Path) -> None:
-        """Add all JSON files in a folder. Raises InvalidInput if it is none, or has another file.
-
-        A receipt with a wrong signature is noted in `faulty`.
-        """
+        """Add all JSON files in a folder. A receipt with a wrong signature is noted in `faulty`.
+        Raises InvalidInput if the folder is missing, or a file has other content."""
         if not folder.is_dir():
             raise Malformed("receipts", str(folder), "a folder")
         newest, complete = dict[KeyChannel, int](), set[KeyChannel]()

@@ -125,7 +125,7 @@ class ReceiptCheck:
     async def _check(self, one: _Collection) -> list[Finding]:
         findings = [await self._amounts(one), *[finding async for finding in self._receipts(one)]]
         if one.allocated_usd6 and self._clusters.isdisjoint(one.allocated_usd6):
-            # Collected for other clusters only. The same keys can pay for these.
+            # This collection is for other clusters only, but it may involve the same keys.
             return []
         return findings
 

@@ -35,7 +35,7 @@ class ClusterHour:
 
 
 class Sampled(NamedTuple):
-    """The shards that were checked, and the number of all."""
+    """The number of shards that were checked, and the total number."""
 
     shards: Sequence[int]
     total: int
@@ -62,9 +62,8 @@ class RecomputedHour:
 def recompute(
     hour: ClusterHour, manifest: bytes, batches: Sequence[tuple[Digest, bytes]]
 ) -> RecomputedHour:
-    """Verify the batches, which are JSON with their ids, and compute the figures from them. Raises
-    as `registered_gpus`.
-    """
+    """Verify the batches, given as JSON with their ids, and compute the figures from them. Raises
+    the errors of `registered_gpus`."""
     gpus = _cached_gpus(hour.cluster_id, hour.gpu_set_root, manifest)
     start_ms, end_ms = epoch_window_ms(hour.epoch)
     samples: list[Sample] = []
@@ -122,7 +121,7 @@ def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
 
 
 def _verified(batch_id: Digest, body: bytes, hour: ClusterHour) -> SampleBatch:
-    """The same if it is of the hour's cluster."""
+    """Like `_signed`, but the batch must also belong to the hour's cluster."""
     batch = _signed(batch_id, hour.domain, body)
     if batch.cluster_id != hour.cluster_id:
         raise InvalidInput(f"it is of cluster {batch.cluster_id}", value=batch.cluster_id)

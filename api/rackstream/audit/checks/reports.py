@@ -61,7 +61,7 @@ _EVENTS: Final = (
 )
 
 _GROUP: Final = 16
-"""Reports whose findings are returned together."""
+"""The number of reports whose findings are returned together."""
 
 _PARALLEL_REPORTS: Final = 3
 _PARALLEL_DOWNLOADS: Final = 8
@@ -382,7 +382,7 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """A cluster has at least the sums of some of its shards, and at least their unused time."""
+    """Compare a sample of shards: its sums and its unused time cannot exceed the cluster's."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}
@@ -393,7 +393,7 @@ def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]
             for state in ("available", "busy", "billable")
         }
 
-    # Rounding down can add a second to the sample's difference of two sums.
+    # The sample's difference of two rounded sums can be a second too large.
     minimums = {name: amount - (name not in _FIGURES) for name, amount in amounts(sample).items()}
     return [
         Line(f"{name}, at least", max(minimums[name], amount), amount, Unit.NUMBER)

@@ -124,7 +124,7 @@ class SampleSource:
     async def attested_shard(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest, fault_of: FaultFinder
     ) -> bytes:
-        """As `shard`, after the chips' proofs and an empty line."""
+        """Like `shard`, but the batches follow the chips' proofs and an empty line."""
         name = to_hex(root)
         path = f"/v1/peer/epochs/{epoch}/clusters/{cluster_id}/shards/{shard}/roots/{name}/proofs"
         return await self._read(f"proofs/{epoch}-{name}.jsonl", path, fault_of)
@@ -143,8 +143,8 @@ class SampleSource:
         return await self._document(gpus_name(root), path, fault_of)
 
     async def from_archive(self, read: Callable[[Archive], Awaitable[_Result]]) -> _Result:
-        """Call `read` with the archive, which must be set. If the store stays away for a minute, it
-        is not asked again. Raises NotFound with the reason."""
+        """Call `read` with the archive, which must be set. After a minute of failures, the archive
+        is not tried again. Raises NotFound with the reason."""
         assert self.archive is not None
         pauses = iter(_ARCHIVE_PAUSES)
         while not self._archive_failure:
@@ -214,7 +214,7 @@ class SampleSource:
 
 
 def _is_json(content: bytes) -> bool:
-    """Whether a reporter can have sent this, and not a proxy's login page."""
+    """Whether the content looks like a reporter's JSON, and not like a proxy's login page."""
     for document in (content, content.lstrip().partition(b"\n")[0]):
         with suppress(InvalidInput):
             parse_json(document, "download")

@@ -47,7 +47,7 @@ class ShardHour:
 
 @dataclass(frozen=True, slots=True)
 class RecomputedShard:
-    """`faults` names each invalid batch, with the reason. Invalid batches are left out."""
+    """The result for a shard. Invalid batches are left out, and listed in `faults`."""
 
     root: Digest
     measured: Measured
@@ -125,7 +125,7 @@ def _recompute(
 
 
 def _check(hour: ShardHour, signed: SignedBatch, agents: dict[GpuId, bytes]) -> None:
-    """Samples before the epoch may be of an agent that was registered until then."""
+    """Check a batch. Samples from before the epoch may come from the GPU's former agent."""
     signed.verify(hour.domain)
     batch = signed.batch
     if batch.cluster_id != hour.cluster_id:

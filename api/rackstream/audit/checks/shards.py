@@ -69,8 +69,9 @@ class ShardCheck:
         self._loading = asyncio.Lock()
 
     async def recompute(self, hour: ClusterHour, listed: Mapping[int, Digest]) -> RecomputedHour:
-        """`listed` has the shards' roots according to a reporter. Raises NotFound without some
-        batches or the GPUs, or InvalidInput if the GPUs are not the registered ones."""
+        """Recompute an hour. `listed` has the shards' roots according to a reporter. Raises
+        NotFound if batches or the GPUs are missing, and InvalidInput if the GPUs are not the
+        registered ones."""
         gpus = await self._roster(hour)
         is_attested = await self._proofs.is_needed(hour.cluster_id, hour.epoch)
         shards = sorted({*gpus.shards, *listed})

@@ -111,7 +111,7 @@ class ShareLoanCheck:
         return None
 
     def _step(self, loan_id: _LoanId, event: TimedEvent) -> list[Line]:
-        """Add an event to its loan. Returns what can be compared."""
+        """Add an event to its loan, and return the values to compare."""
         fields, now = event.event.fields, event.time
         loan = self._loans.setdefault(loan_id, _Loan())
         match event.name:

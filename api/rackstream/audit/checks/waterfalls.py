@@ -55,9 +55,8 @@ def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:
 
 @dataclass(slots=True)
 class _Cluster:
-    """A cluster's replayed waterfall. `tranches` has what the distribution under way gave to each
-    lender.
-    """
+    """A cluster's replayed waterfall. `tranches`: each lender's part of the current
+    distribution."""
 
     replay: WaterfallReplay
     last_epoch: Epoch | None
@@ -149,7 +148,7 @@ class WaterfallCheck:
         for tranche in replay.tranches_usd6:
             if expected.tranches_usd6.get(tranche, 0) == made.tranches_usd6.get(tranche, 0):
                 continue
-            # What the lender is due can have changed later in the same block.
+            # A lender's due may have changed later in the same block.
             try:
                 before = await self._due(tranche, event, event.event.log.block_number - 1)
             except ChainError:
@@ -174,9 +173,8 @@ class WaterfallCheck:
     async def _dues(
         self, cluster: _Cluster, event: TimedEvent
     ) -> tuple[Mapping[Address, int], str]:
-        """The total due to each lender; and why it is unknown, if it is. Then it is what makes the
-        lender's amount right.
-        """
+        """The total due to each lender, and the reason if it cannot be read. An unknown due is
+        inferred from the amount that the lender received."""
         dues: dict[Address, int] = {}
         missing = ""
         for tranche, assigned in cluster.replay.tranches_usd6.items():

@@ -22,7 +22,7 @@ _MAX_SPECS: Final = 24_000
 
 
 class ChipHistory:
-    """Reads the facts, with caches."""
+    """Reads and caches the reporter sets and GPU listings of past epochs."""
 
     def __init__(self, platform: Platform, roster_of: RosterOf) -> None:
         self._client = platform.client
@@ -75,8 +75,8 @@ class ChipHistory:
     async def listings(self, cluster_id: ClusterId, epoch: Epoch) -> Mapping[GpuId, Listing]:
         """A cluster's GPUs in `epoch`, if it is measured and promises attestation.
 
-        A manifest that nobody has changes nothing. Withholding one neither releases chips, nor
-        stops the reports of other clusters.
+        A manifest that nobody has is ignored. Withholding a manifest therefore neither releases
+        chips nor stops the reports of other clusters.
         """
         cluster = await self._registry.cluster(cluster_id)
         if not 0 < cluster.first_epoch <= epoch <= (cluster.last_epoch or epoch):
@@ -105,5 +105,5 @@ class ChipHistory:
             return listings
 
     def forget_listings(self) -> None:
-        """Call this when a manifest has arrived, which may have been missing."""
+        """Drop the cached listings. Call this whenever a new manifest arrives."""
         self._listings = {}

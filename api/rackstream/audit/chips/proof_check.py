@@ -34,7 +34,7 @@ _COMPARED_EPOCHS: Final = 4
 
 
 class ProofCheck:
-    """`manifest` returns the JSON of a cluster's GPUs with a root, or raises NotFound."""
+    """Verifies proofs. `manifest` returns a cluster's manifest by root, or raises NotFound."""
 
     def __init__(
         self,

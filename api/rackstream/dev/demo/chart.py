@@ -105,7 +105,7 @@ def _headline(figure: Any, result: DemoResult) -> None:
 
 
 def escape_dollars(text: str) -> str:
-    """`text` with dollars that matplotlib does not take for mathematics."""
+    """Escape dollar signs, which matplotlib would read as the start of a formula."""
     return text.replace("$", r"\$")
 
 
@@ -124,7 +124,7 @@ def _edges(epochs: Sequence[int]) -> list[datetime]:
 
 
 def _hours(axes: Any, result: DemoResult, *, whole: bool) -> tuple[datetime, datetime]:
-    """Time along the bottom: the trace, or until the stream has run out; returns its ends."""
+    """Set up the time axis, for the trace or until the stream runs out. Returns its limits."""
     from matplotlib import dates
 
     untyped: Any = dates
@@ -166,7 +166,7 @@ def _usage(axes: Any, result: DemoResult) -> None:
 
 
 def _an_hour(totals: list[int]) -> list[float]:
-    """Dollars of each hour from 10⁻⁶ dollars so far."""
+    """Convert running totals in 10⁻⁶ dollars to dollars per hour."""
     return [(now - before) / USD for before, now in pairwise([0, *totals])]
 
 
@@ -241,7 +241,7 @@ def _bars(
     marked: Mapping[str, str],
     decimals: int = 2,
 ) -> None:
-    """The parts of a whole, by name. Those that are not `marked` with a colour are blue."""
+    """Draw the parts of a whole as bars. Parts that are not `marked` with a colour are blue."""
     names, amounts = list(parts_usd6), add_up_in_cents(list(parts_usd6.values()))
     total, values = max(sum(amounts), 1), [amount / USD for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]
@@ -291,14 +291,14 @@ def _income(axes: Any, result: DemoResult) -> None:
 
 
 def _shade_run_out(axes: Any, result: DemoResult, last: datetime) -> datetime:
-    """Shade the time after the last income, in which the stream runs out; returns its begin."""
+    """Shade the time after the last income, in which the stream runs out. Returns its start."""
     ended = _time(epoch_end(Epoch(_epochs(result)[-1])))
     axes.axvspan(ended, last, color=GRID, alpha=0.5, linewidth=0)
     return ended
 
 
 def _name_lines(axes: Any, ends: list[tuple[float, str, str]], end: datetime, top: float) -> None:
-    """Each line's name and amount at its end, moved apart where they would overlap."""
+    """Label each line at its end with name and amount. Labels are moved apart if they overlap."""
     gap = top * 0.095
     placed = -gap
     for value, name, colour in ends:

@@ -79,7 +79,7 @@ def cli(
     """Tokenise a GPU cluster, measure it, sell its inference and stream income to its holders."""
     context = click.get_current_context()
     if has_market is None:
-        # --price alone is promised to bill busy GPU time.
+        # For compatibility, --price alone bills busy GPU time.
         source = context.get_parameter_source("price_usd6")
         has_market = source is ParameterSource.DEFAULT
     rent_usd6 = price_usd6 * 40 // 100 if has_market else None
@@ -92,7 +92,7 @@ def cli(
 
     from rackstream.dev.localnet.launcher import Launcher
 
-    # It imports the services' code while this process imports its own.
+    # The launcher imports the services' code while this process imports its own.
     launcher = context.with_resource(Launcher())
 
     from rackstream.dev.demo.run import DemoOptions, run

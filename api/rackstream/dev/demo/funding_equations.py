@@ -32,7 +32,7 @@ _MAX_LOAN_TO_VALUE = Fraction(65, 100)
 def equations_of_offering(
     funding: Funding, gpus: int, hours: Iterable[EpochFigures], supply: int
 ) -> list[Equation]:
-    """`hours` are the figures of the trace, `supply` is the share's."""
+    """The offering's equations. `hours` are the trace's figures, `supply` the issued shares."""
     financing, totals, balances = funding.financing, funding.totals, funding.balances
     price, issued = financing.terms.price_usd6, sum(SUBSCRIPTIONS.values())
     has_passed = any(one.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for one in hours)
@@ -94,8 +94,8 @@ def equations_of_offering(
 def equations_of_loan(
     funding: Funding, opened: LocalCluster, now: int, assigned_usd6: int, dues_usd6: Sequence[int]
 ) -> list[Equation]:
-    """`assigned_usd6` is the waterfall's line for lenders, `dues_usd6` what had fallen due at each
-    snapshot."""
+    """The loan's equations. `assigned_usd6` is the waterfall's total for lenders, and `dues_usd6`
+    the amount due at each snapshot."""
     financing, loan, balances = funding.financing, funding.loan, funding.balances
     lent = sum(one.lent_usd6 for one in funding.movements)
     lent_at = max((one.at for one in funding.movements if one.lent_usd6), default=now)

@@ -38,7 +38,7 @@ TRADED_SHARES = 50_000
 """Whole shares, at the price of the offering."""
 
 _MAX_LEASED_GPUS = 3_000
-"""A third of their ids fit into one transaction of `LocalChain`."""
+"""A lease has a third of these GPUs, and their ids must fit into one transaction."""
 _PATIENCE_SECONDS = 180.0
 _POLL_SECONDS = 0.05
 
@@ -119,7 +119,7 @@ class DemoMarket:
         """Fetch each lease's statement of missing GPU time for a final hour. Raises NoStatement."""
         leases = await self._chain.retry(self.leases)
         asks = [partial(self._statement, lease, Epoch(epoch + 1)) for lease in leases]
-        # The first one finds out when the reporters have seen the report.
+        # The first request waits until the reporters have seen the report.
         first = [await ask() for ask in asks[:1]]
         return [*first, *await asyncio.gather(*(ask() for ask in asks[1:]))]
 

@@ -39,8 +39,8 @@ class MarketResult:
         return self.gpus * self.hours * self.rent_usd6
 
     def equations(self, income_usd6: int, seller_usd6: int) -> list[Equation]:
-        """`income_usd6` is the waterfall's income from leases, `seller_usd6` what the seller has
-        besides income and refunds."""
+        """The market's equations. `income_usd6` is the waterfall's income from leases, and
+        `seller_usd6` the seller's balance apart from income and refunds."""
         refunds = sum(gap * self.rent_usd6 // EPOCH_SECONDS for gap in self.gaps)
         return [
             equal(
@@ -71,7 +71,7 @@ class MarketResult:
 async def market_result_of(
     market: DemoMarket, stablecoin: Stablecoin, hours: int, share_price_usd6: int
 ) -> MarketResult:
-    """Raises Unavailable or ChainError."""
+    """Read the results of the leases and the trade. Raises Unavailable or ChainError."""
     leases = await market.leases()
     return MarketResult(
         gpus=sum(map(len, market.gpus)),

@@ -27,7 +27,7 @@ from rackstream.formatting import add_up_in_cents, dollars, exact_dollars, perce
 from rackstream.types import BPS
 
 WIDTH = 80
-"""Columns at most, however wide the terminal is."""
+"""The maximum columns, however wide the terminal is."""
 
 _EARNERS = {
     "operator": ("operator", "power and running costs"),

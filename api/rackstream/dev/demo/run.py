@@ -184,7 +184,7 @@ def _run(
             context_tokens=MAX_TOKENS,
             confirmations=CONFIRMATIONS,
             collect_seconds=COLLECT_SECONDS,
-            # Safe, because no other gateway can collect these customers' balances first.
+            # This credit is safe: no other gateway can collect these customers' balances first.
             credit_usd6=cluster_setup.INFERENCE_FUNDS_USD6,
         )
         postgres = Postgres(workspace.state / "postgres")
@@ -214,7 +214,7 @@ def _run(
             )
             meanwhile.submit(import_module, "matplotlib.figure")
             _start_services(stack, trace, options, anchor, gateway, display)
-        # These objects stay, so the garbage collector can skip them.
+        # These objects live until the end, so the garbage collector can skip them.
         gc.freeze()
         scenario, end, way = run_stopped_by_signals(
             _perform(

@@ -61,13 +61,13 @@ a crash cannot lose a final one."""
 _BLOCKS_ON_TOP = 20
 """Empty blocks after each report. With the hour's transactions, they make its collections final."""
 _REQUESTS_A_CHECKPOINT = 100
-"""Ten of them are paid by x402, with up to two transactions each."""
+"""Ten of these requests are paid by x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04
 _NUDGE_SECONDS = 20
 _SAMPLES_A_SECOND = 3_000
-"""Samples that four reporters on two cores can process, at least. Time limits depend on it."""
+"""A lower bound on the speed of four reporters on two cores. Timeouts are derived from it."""
 
 
 class ScenarioFailure(RackstreamError):
@@ -115,9 +115,8 @@ class Act:
 
 @dataclass
 class DemoScenario:
-    """One result. `snapshots` grows as it goes; `price_usd6` is of a leased GPU-hour that was
-    busy, `plan` has the requests of each epoch.
-    """
+    """One run of the demo. `snapshots` grows as it proceeds. `price_usd6` is the price of a busy
+    leased GPU-hour, and `plan` has the requests of each epoch."""
 
     opened: LocalCluster
     chain: LocalChain
@@ -383,7 +382,7 @@ class DemoScenario:
                     " see the reporters' logs"
                 )
             if now > nudge_at and selling.done():
-                # A restarted node can be back before the end of the epoch.
+                # A restarted node's clock can be back before the end of the epoch.
                 at = max(await self.chain.now() + _NUDGE_SECONDS, ended)
                 await self.chain.move_to(at if now > closing_at else min(at, last_open))
                 if now > closing_at:

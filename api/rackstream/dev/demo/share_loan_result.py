@@ -55,7 +55,7 @@ class ShareLoanResult:
 
     @property
     def exact_interest(self) -> Fraction:
-        """Simple interest until the last payment. A payment covers its whole units first."""
+        """The simple interest up to the last payment. A payment first covers whole units of it."""
         interest, principal, since, paid = Fraction(0), self.principal_usd6, self.borrowed_at, 0
         for at, amount in self.payments:
             interest += Fraction(principal * RATE_BPS * (at - since), BPS * YEAR_SECONDS)
@@ -64,7 +64,7 @@ class ShareLoanResult:
         return interest
 
     def equations(self, income_usd6: int) -> list[Equation]:
-        """`income_usd6` is what the share has paid to the loan wallet."""
+        """The loan's equations. `income_usd6` is the share's total payout to the loan wallet."""
         interest = math.ceil(self.exact_interest)
         return [
             equal(
@@ -110,7 +110,7 @@ class ShareLoanResult:
 async def share_loan_result_of(
     loan: DemoShareLoan, stablecoin: Stablecoin, *, from_block: int, block: int
 ) -> ShareLoanResult | None:
-    """None if nothing was borrowed. Raises Unavailable or ChainError."""
+    """Read the loan's result; None if there was no loan. Raises Unavailable or ChainError."""
     if loan.wallet is None:
         return None
     contract = loan.contract

@@ -49,7 +49,7 @@ def rpc(port: int, method: str, *parameters: object, timeout: float = _TIMEOUT_S
 
 
 def rpc_batch(port: int, calls: Sequence[RpcCall], timeout: float = _TIMEOUT_SECONDS) -> list[Any]:
-    """The results of several calls in one request. Raises as `rpc`."""
+    """Send several calls in one request. Raises NodeGone or RpcRefused."""
     requests = [_request(*call, number) for number, call in enumerate(calls)]
     answers = sorted(_post(port, requests, timeout), key=itemgetter("id")) if calls else []
     return [_result(method, answer) for (method, _), answer in zip(calls, answers, strict=True)]
@@ -103,7 +103,7 @@ class Anvil:
 
     name = "anvil"
     options: Sequence[str] = ()
-    """More arguments for its command line."""
+    """Extra arguments for anvil's command line."""
 
     def __init__(
         self,

@@ -40,7 +40,7 @@ def ensure_anvil(say: Callable[[str], None]) -> None:
         fresh = Path(scratch) / "package"
         shutil.copytree(PACKAGE, fresh)
         output = _npm_ci(fresh)
-        # npm also succeeds if an optional package is missing, and all platform packages are.
+        # npm succeeds even without an optional package, and all platform packages are optional.
         if binary_in(fresh) is None:
             raise AnvilMissing(output)
         try:

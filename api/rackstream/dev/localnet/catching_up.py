@@ -46,8 +46,8 @@ async def catch_up(
             await distribute()
         await financiers.after_epoch()
     await chain.move_to(int(time.time()))
-    # The last hour's rent also covers the running hour's cost so far. Otherwise the first minutes'
-    # requests would, and leave nothing for the holders.
+    # The last hour's rent also covers the running hour's cost so far. Otherwise that cost would
+    # take all income of the first minutes' requests, and the holders would get nothing.
     await distribute()
 
 
@@ -87,7 +87,7 @@ async def _until_final(
             raise ProcessFailure(
                 f"epoch {epoch} did not become Final within {_CATCH_UP_SECONDS} seconds"
             )
-        # A restarted node can be back before the epoch's end.
+        # A restarted node's clock can be back before the epoch's end.
         await chain.move_to(min(at, int(time.time())))
         await settle()
         await asyncio.sleep(0.03)

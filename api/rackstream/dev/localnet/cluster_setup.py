@@ -58,7 +58,7 @@ class LocalCluster:
     gpus: GpuSet
     spec: ClusterFile
     financing: LocalFinancing | None = None
-    """None unless this run has offered the shares."""
+    """The financing; None unless this run has offered the shares."""
 
     def term(self, field: str) -> int:
         """A numeric field of the specification."""

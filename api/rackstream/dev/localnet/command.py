@@ -115,7 +115,7 @@ def cli(
 
     from rackstream.dev.localnet.launcher import Launcher
 
-    # It imports the services' code while this process imports its own.
+    # The launcher imports the services' code while this process imports its own.
     launcher = context.with_resource(Launcher())
 
     from rich.console import Console

@@ -106,7 +106,7 @@ def _key(trial: Account) -> str:
 
 
 def local_profile(chain_id: int, rpc_url: str, deployments: Path, web_url: str) -> str:
-    """Make commands use this system; returns an example, or the reason why they do not."""
+    """Point commands at this system. Returns an example command, or the reason for a failure."""
     try:
         profiles.add(
             "local",

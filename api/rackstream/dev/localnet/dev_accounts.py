@@ -21,7 +21,7 @@ DEPLOYER, ADMIN, REGISTRAR, GUARDIAN, KYC_PROVIDER, COMPLIANCE, ORACLE_ADMIN = r
 ISSUER, OPERATOR, TRUSTEE = 7, 8, 9
 """If the cluster's shares are offered, ISSUER is its sponsor."""
 LEAD_AGENT, TRANSFER_AGENT = GUARDIAN, COMPLIANCE
-"""Second offices: commands can sign only with ape's test accounts, and all have a role."""
+"""These accounts hold two roles: commands sign only with ape's test accounts, and none is free."""
 _FIRST_HOLDER, _FIRST_CUSTOMER, KEEPER = 10, 16, 19
 _FIRST_REPORTER, _FIRST_TRANSMITTER, _FIRST_AGENT, _FIRST_SESSION = 20, 24, 30, 40
 MAX_AGENTS = 10
@@ -106,7 +106,7 @@ SHARE_LENDER = Account(55, "Kestrel Lending")
 """Lends to a holder against its shares."""
 
 SECOND_OPERATOR, THIRD_OPERATOR = _accounts(56, ("Larch Compute", "Maple Hosting"))
-"""They issue and operate the other clusters of `rackstream up`."""
+"""The issuers and operators of the other clusters of `rackstream up`."""
 SECOND_AGENT, OWN_AGENT = _accounts(58, ("agent-a100", "agent-own"))
 
 KEEPER_ACCOUNT = Account(KEEPER, "keeper")

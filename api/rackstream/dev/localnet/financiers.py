@@ -52,7 +52,7 @@ class Financiers:
         The epoch's report must be in a checkpoint, and its income distributed.
         """
         if self._is_accepted:
-            # Books as `book` does, but does not revert if a restarted node has lost the income.
+            # This works like `book`, but does not revert if a restarted node lost the income.
             await self._send(self._facility.address, self._facility.encode("repay", 0))
         elif await self._passes_test():
             self._is_accepted = True
@@ -97,7 +97,7 @@ class Financiers:
         return bool(test["passed"])
 
     async def _lift_lock_up(self) -> None:
-        """Shares stay locked until all GPUs are accepted, but the holders here want to trade."""
+        """Unlock the shares early. Otherwise they stay locked until all GPUs are accepted."""
         chain, vehicle = self._chain, self._vehicle
         share = await chain.retry(lambda: vehicle.read("share"))
         identities = IdentityRegistry(

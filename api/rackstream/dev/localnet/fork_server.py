@@ -28,11 +28,11 @@ _GC_THRESHOLD = 20_000
 
 def preload(modules: Iterable[str]) -> None:
     """Import the modules, and fill the caches that each service would fill for itself."""
-    # The collector would only find objects that stay, and its writes would unshare their memory.
+    # Garbage collection would free nothing here, and its writes would unshare memory after a fork.
     gc.disable()
     for module in modules:
         import_module(module)
-    # The services inherit it, with the root certificates of this process's environment.
+    # The services inherit this context, with the root certificates of this environment.
     tls_context()
     for contract in raw_abis():
         contract_abi(contract)

@@ -132,7 +132,7 @@ class _Forked:
 
     def __init__(self, pid: int) -> None:
         self.pid = pid
-        # Unlike the id, this never comes to mean another process. It is readable after the end.
+        # Unlike a process id, this handle is never reused. It becomes readable at the exit.
         self._handle = os.pidfd_open(pid)
         weakref.finalize(self, os.close, self._handle)
 

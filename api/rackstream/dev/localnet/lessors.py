@@ -19,7 +19,7 @@ _HOST = "gpus.example"
 
 
 class Lessors:
-    """`clusters` has the operator of each set of GPUs."""
+    """Assigns GPUs to new leases. `clusters` has the operator of each set of GPUs."""
 
     def __init__(self, actors: Actors, clusters: Sequence[tuple[GpuSet, Account]]) -> None:
         self._actors = actors
@@ -29,7 +29,7 @@ class Lessors:
         self._seen = 0
 
     async def assign(self) -> None:
-        """Serve new leases. Those of other offers are left to the users who made them."""
+        """Serve new leases on the standing offers. Users serve the leases on their own offers."""
         if not self._clusters:
             return
         chain, platform = self._actors.chain, self._actors.platform

@@ -117,7 +117,7 @@ class LocalChain:
     async def call(
         self, signer: Signer, contract: Contract, function: str, *arguments: object
     ) -> Receipt:
-        """`send` a call of a contract's function."""
+        """Call a contract's function through `send`."""
         return await self.send(signer, contract.address, contract.encode(function, *arguments))
 
     async def checkpoint(self, blocks: int = 0) -> None:
@@ -138,7 +138,7 @@ class LocalChain:
             await self.retry(keep)
 
     async def retry(self, ask: Callable[[], Awaitable[Answer]]) -> Answer:
-        """Call `ask`, again if the node is unavailable or restarts meanwhile; its result."""
+        """Call `ask`, and repeat it if the node is unavailable or restarts meanwhile."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while True:
             self._supervisor.check()
@@ -209,5 +209,5 @@ class LocalChain:
         raise ContractReverted("Unknown", {"transaction": "0x" + receipt.tx_hash.hex()})
 
     async def _next_nonce(self, sender: Address) -> int:
-        """A user can have sent from the same account."""
+        """The sender's next nonce. A user may also have sent from this account."""
         return max(self._nonces.get(sender, 0), await self.client.nonce_of(sender))

@@ -211,8 +211,8 @@ class _Run:
                 node.checkpoint()
 
     def _find_gpus(self) -> Hardware | str:
-        """This machine's GPUs if the run needs them, else a reason. Raises StateRefused if they are
-        not those of the last run."""
+        """This machine's GPUs if the run needs them, or the reason why there are none. Raises
+        StateRefused if a GPU of the last run is missing."""
         own = self._saved and self._saved.own
         if not (own.uuids if own else self._options.sale):
             return "none is needed"
@@ -238,7 +238,7 @@ class _Run:
             return opened, saved
 
     async def _open(self, actors: Actors) -> tuple[LocalCluster, SavedRun]:
-        # An offering takes days, and the clock of another's node is not ours to move.
+        # An offering takes days, and the clock of an external node must not be moved.
         is_own = isinstance(self._node, Anvil)
         anchor = _anchor(self._now) if is_own else _next_hour(await actors.chain.now())
         opened = await first_cluster.open_cluster(
@@ -516,7 +516,7 @@ def _node(
 def _database(
     options: Options, supervisor: Supervisor, launcher: Launcher, ending: ExitStack, now: int
 ) -> Iterator[Callable[[str], str]]:
-    """Start PostgreSQL during the block. Afterwards the result gives a database's URL by name."""
+    """Start PostgreSQL during the block. The result then maps a database's name to its URL."""
     if options.database_url is not None:
         external = ExternalPostgres(options.database_url, f"rackstream_up_{now}")
         ending.callback(external.drop)

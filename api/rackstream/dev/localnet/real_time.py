@@ -43,7 +43,7 @@ _BACKLOG_SECONDS = 15
 _BUY_SECONDS = 3
 """Pause between two rounds of the customers' requests."""
 _SPENT_USD6_PER_SECOND = 2_000
-"""Twice the first cluster's cost and interest, so that each distribution reaches holders."""
+"""Customers spend twice the first cluster's cost and interest, so holders always get income."""
 _STARTING_SECONDS = 60
 """The first round also pays for the cost that has accrued while the services started."""
 

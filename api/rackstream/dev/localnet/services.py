@@ -264,7 +264,7 @@ class ServiceProcesses:
             "HOST": HOST,
             "PORT": str(web.port),
         }
-        # A run of an earlier release has none.
+        # A run that an earlier release started has no documents.
         if web.documents.is_dir():
             values["DOCUMENTS_DIR"] = str(web.documents)
         return self._service("web", None, values, f"{web.url}/livez")
@@ -377,7 +377,7 @@ class ServiceProcesses:
         return self._program(account.name if account else module, module, environment, probe)
 
     def _program(self, name: str, module: str, environment: dict[str, str], probe: str) -> Program:
-        """It is ready when the URL `probe` answers; without one, at once."""
+        """Describe a service. It is ready when the URL `probe` answers, or at once without one."""
         return PythonProgram(
             name,
             [sys.executable, "-m", f"rackstream.{module}"],

@@ -1,4 +1,4 @@
-"""An offering whose GPUs are never delivered: what the supplier returns goes to the subscribers."""
+"""An offering whose GPUs never arrive. The subscribers get what the supplier returns."""
 
 from __future__ import annotations
 

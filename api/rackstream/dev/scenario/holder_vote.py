@@ -24,8 +24,8 @@ VehicleCall = tuple[Contract, str, *tuple[object, ...]]
 
 
 class HolderVote:
-    """The largest holder proposes. The two largest vote for, the third against, the rest not.
-    If they refuse, it is the other way round."""
+    """A vote that the largest holder proposes. The two largest holders vote for it, the third
+    against, and the rest abstain. In a vote that fails, the sides are reversed."""
 
     def __init__(
         self,

@@ -25,7 +25,7 @@ _SIZE: Final = 4 + 12 * 32
 
 
 def _relay(oracle: str) -> bytes:
-    """Code that sends each _SIZE bytes after itself to the oracle, and fails if one call does."""
+    """Bytecode that sends the data after it to the oracle in calls of _SIZE bytes, or reverts."""
     size = b"\x61" + _SIZE.to_bytes(2)
 
     def code(end: int, failed: int, length: int) -> bytes:

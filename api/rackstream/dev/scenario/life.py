@@ -79,7 +79,7 @@ _REASON: Final = keccak256(b"coverage below the loan agreement's")
 
 
 class ModelDiffers(RackstreamError):
-    """A figure of the contracts is not the exact model's: a fault of one of the two."""
+    """The contracts and the exact model disagree on a figure, so one of them has a bug."""
 
     def __init__(self, when: str, figure: str, contracts: int, model: int) -> None:
         super().__init__(
@@ -129,7 +129,7 @@ class Life:
         self._refinanced_usd6 = 0
 
     def run(self) -> LifeOutcome:
-        """The whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
+        """Run the whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
         plan = self._plan
         self._now = install(self._offered)
         holdings = tuple(one.shares * USD for one in self._offered.investors)
@@ -252,7 +252,7 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """The offices' consents count for four months. Their sale must wait for the holders."""
+        """Check that the holders block a sale during the four months of the offices' consents."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
@@ -302,8 +302,8 @@ class Life:
         ]
 
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
-        """Once the most senior loan is in default, its lender opens an auction. Whoever would pay
-        the floor bids, the buyer last. On the next payday it closes, or fails and opens again."""
+        """Auction the GPUs once the most senior loan is in default. All bidders who meet the floor
+        bid, the buyer last. On the next payday the auction closes, or fails and reopens."""
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:
             return
@@ -511,7 +511,7 @@ class Life:
         return result
 
     def _compare_outlook(self) -> None:
-        """An outlook knows no auction, so the comparison ends with the first default."""
+        """Compare with an outlook, up to the first default: an outlook does not model auctions."""
         for month, (payday, _) in zip(self._months, projected(self._plan), strict=False):
             figures = {
                 "the operator's money": (month.operator, payday.operator_usd6),
@@ -534,8 +534,8 @@ class Life:
         return expected
 
     def _count_dollars(self) -> None:
-        """Everybody was paid: wallets have what the model says, contracts what is left,
-        and loans are owed the rest."""
+        """Check the final balances of wallets and contracts, and the loans' debts, against the
+        model."""
         offered, model, platform = self._offered, self._model, self._platform
         earned, bid = model.operator_earned, self._plan.bid_usd6
         first = earned if self._dismissed_usd6 is None else self._dismissed_usd6

@@ -332,7 +332,7 @@ def sell_shares(offered: OfferedCluster) -> None:
 
 
 def install(offered: OfferedCluster) -> int:
-    """Register the serial numbers, go live and open the loans; the first measured second."""
+    """Register serial numbers, go live and open the loans. Returns the first measured second."""
     chain, live_at = offered.chain, offered.live_at
     spec = _spec(offered.plan) | {"gpuSetRoot": _DOCUMENT}
     schedule = call(TRUSTEE.address, offered.vehicle, "scheduleSpec", live_at // HOUR, spec)

@@ -129,7 +129,7 @@ class LifeOutcome:
         )
 
     def of_a_share(self, amount: int) -> int:
-        """A part of an amount for all holders."""
+        """Divide an amount for all holders by the number of shares."""
         return amount // self.plan.shares
 
     @property

@@ -52,7 +52,7 @@ def monthly_need_usd6(plan: LifePlan) -> int:
 
 
 def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, LifeModel]]:
-    """Each payday from 0 on, and the model after it. It knows no outage, refinancing or sale."""
+    """Project each payday and the model after it, without outages, refinancing or sales."""
     model = LifeModel(plan.cost_terms, 0, (plan.shares * USD,), cushion_usd6=cushion_usd6)
     model.report(TEST_DAYS * DAY // HOUR, plan.energy_wh(0))
     model.loans = [loan.lent_at(TEST_DAYS * DAY) for loan in plan.loans]

@@ -315,7 +315,7 @@ def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -
 
 
 def _typed(value: int, unit: int) -> str:
-    """A number of 1/unit as people type it."""
+    """Format a number of 1/unit as people type it."""
     whole, part = divmod(value, unit)
     decimals = f"{part:0{len(str(unit)) - 1}d}".rstrip("0") if part else ""
     return f"{whole:,}.{decimals}" if decimals else f"{whole:,}"

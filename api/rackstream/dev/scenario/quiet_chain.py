@@ -60,7 +60,7 @@ class QuietChain:
         self._nonces: dict[Address, int] = {}
 
     def take_over(self) -> None:
-        """Stop mining each transaction by itself."""
+        """Turn off automatic mining."""
         rpc(self._port, "evm_setAutomine", False)
 
     def at(self, second: int, calls: Sequence[PlannedCall]) -> None:

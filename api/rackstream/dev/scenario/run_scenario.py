@@ -55,7 +55,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Reserves matter for rent in advance. Their model runs without sales, cash sweeps or votes."""
+    """Whether to compare reserves. They matter for rent in advance, and their model has no sales,
+    cash sweeps or votes."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

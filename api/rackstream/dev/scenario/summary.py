@@ -19,7 +19,7 @@ from rackstream.formatting import dollars
 from rackstream.kit.cli.json_output import camel_case
 
 WIDTH: Final = 88
-"""Columns at most, however wide the terminal is."""
+"""The maximum columns, however wide the terminal is."""
 
 _MONTHS_A_YEAR: Final = 12
 

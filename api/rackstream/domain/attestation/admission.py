@@ -58,7 +58,7 @@ class JudgedProof(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A chip signed for a GPU of a cluster. Claims sort from the oldest."""
+    """A record that a chip signed for a GPU of a cluster. Claims sort oldest first."""
 
     epoch: Epoch
     cluster_id: ClusterId
@@ -165,7 +165,7 @@ def contested(claims: Iterable[Claim]) -> dict[str, list[Claim]]:
 
 
 def standing(claims: Iterable[Claim], listings: Listings, epoch: Epoch) -> list[Claim]:
-    """Return a chip's oldest claim for each GPU that stands in `epoch`. The holder's is first."""
+    """Return a chip's oldest valid claim for each GPU in `epoch`. The holder's comes first."""
     oldest: dict[tuple[ClusterId, GpuId], Claim] = {}
     for claim in sorted(claims):
         listing = listings[claim.cluster_id].get(claim.gpu_id)

@@ -20,7 +20,7 @@ _PEM: Final = re.compile(
 
 
 def entries_of(document: object) -> list[object]:
-    """One entry for each chip. Raises InvalidInput if there is none."""
+    """The document's entries, one for each chip. Raises InvalidInput if there are none."""
     entries = document
     if isinstance(document, dict):
         if document.get("result_code"):
@@ -38,7 +38,7 @@ def entries_of(document: object) -> list[object]:
 
 
 def parse_entry(entry: object) -> Evidence:
-    """Raises ReportRefused."""
+    """Decode one chip's report and certificates. Raises ReportRefused."""
     report, chain = _field(entry, "evidence"), _field(entry, "certificate")
     try:
         return Evidence(report, tuple(b64decode(body) for body in _PEM.findall(chain)))

@@ -26,7 +26,7 @@ class Level(StrEnum):
     """The kind of evidence that a cluster's GPUs exist."""
 
     DECLARED = "declared"
-    """The operator's agents report them."""
+    """Only the operator's agents say that the GPUs exist."""
     PROMISED = "promised"
     """The specification promises proofs, but no report has required them yet."""
     ATTESTED = "attested"

@@ -62,7 +62,7 @@ _FIELDS: Final = (
 
 
 class TooFewChallenges(InvalidInput):
-    """Dishonest reporters alone could have chosen the nonce."""
+    """A proof has so few challenges that dishonest reporters could have chosen its nonce."""
 
     code = "too-few-challenges"
 
@@ -124,10 +124,8 @@ class Proof:
     def check_challenges(
         self, domain: Eip712Domain, reporter_sets: Iterable[Collection[Address]]
     ) -> None:
-        """Raise TooFewChallenges unless more than a third of one of the hour's sets signed.
-
-        False challenges are ignored: otherwise one lying reporter could spoil every proof.
-        """
+        """Raise TooFewChallenges unless more than a third of a reporter set of that hour signed.
+        Invalid challenges are ignored: otherwise one lying reporter could spoil every proof."""
         digest, signers = challenge(domain, self.epoch).digest, set[Address]()
         for signature in self.challenges:
             with suppress(BadSignature):
@@ -144,7 +142,7 @@ class Proof:
         )
 
     def to_json(self) -> bytes:
-        """One line, in which each certificate occurs once."""
+        """Encode the proof as one line of JSON, in which each certificate occurs once."""
         document = {
             "clusterId": self.cluster_id,
             "agent": self.agent,

@@ -105,7 +105,7 @@ def verify(evidence: Evidence, nonce: bytes, roots: tuple[bytes, ...] = (NVIDIA_
 
 @lru_cache(maxsize=4_096)
 def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) -> Chip:
-    """Steps 1 and 2. Raises ReportRefused."""
+    """Verify the certificates (steps 1 and 2 of the module). Raises ReportRefused."""
     if len(certificates) != CERTIFICATES:
         raise ReportRefused(
             f"it has {len(certificates)} certificates, expected {CERTIFICATES}",
@@ -121,7 +121,7 @@ def certified_chip(certificates: tuple[bytes, ...], roots: tuple[bytes, ...]) ->
 
 
 def check_report(report: bytes, nonce: bytes, key: bytes) -> None:
-    """Steps 3 and 4, with the key of a `Chip`. Raises ReportRefused."""
+    """Verify the report with a `Chip`'s key (steps 3 and 4). Raises ReportRefused."""
     if (signed_nonce := nonce_of(report)) != nonce:
         raise ReportRefused(
             f"it answers the nonce {signed_nonce.hex()}, not {nonce.hex()}",

@@ -1,1 +1,1 @@
-"""Leases of GPUs: who has which GPU, and what was not delivered."""
+"""Leases of GPUs: their assignment to lessees, and undelivered GPU time."""

@@ -12,7 +12,7 @@ class LeasePhase(StrEnum):
     UPCOMING = "upcoming"
     RUNNING = "running"
     OVER = "over"
-    """Its last hour has passed, but is not settled."""
+    """The lease's last hour has passed, but is not settled."""
     SETTLED = "settled"
 
 
@@ -94,7 +94,7 @@ class GpuLease:
 
     @property
     def refunded_usd6(self) -> int:
-        """The refunds to all its holders, including those that the stablecoin has refused."""
+        """The refunds to all holders of the lease, including those whose transfer failed."""
         at_end = self.early_end.refund_usd6 if self.early_end else 0
         return at_end + sum(one.refund_usd6 for one in self.settlements)
 

@@ -35,7 +35,7 @@ def bound_nonce(purpose: bytes, payer: Address, reference: bytes) -> Digest:
 
 
 def deposit_nonce(payer: Address, salt: bytes) -> Digest:
-    """`InferencePayments.depositNonce`."""
+    """Compute the same nonce as `InferencePayments.depositNonce`."""
     return bound_nonce(b"Deposit", payer, salt)
 
 

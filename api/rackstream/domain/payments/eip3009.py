@@ -88,9 +88,8 @@ class Authorization:
 
     @property
     def unused_hash(self) -> Digest:
-        """Replaces a receipt's hash if nothing was served. The payer cannot make it collide with
-        any receipt's hash.
-        """
+        """The hash that stands in for a receipt if nothing was served. The payer cannot make it
+        collide with any receipt's hash."""
         return unused_hash_of(self.payer, self.nonce)
 
 

@@ -50,7 +50,7 @@ _FIELDS: Final = (
 
 
 def model_domain(chain_id: int, model_registry: Address) -> Eip712Domain:
-    """The domain of statements."""
+    """The EIP-712 domain of model statements."""
     return Eip712Domain("Rackstream Model", "1", chain_id, model_registry)
 
 
@@ -92,7 +92,7 @@ class ModelStatement:
         return model_id_of(self.owner, self.name)
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the owner signs; `domain` is `model_domain`'s."""
+        """The message that the owner signs. `domain` comes from `model_domain`."""
         evaluations = b"".join(_hashed(one.name) + one.result_hash for one in self.evaluations)
         values = (
             self.model_id,
@@ -197,7 +197,7 @@ def _hashed(text: str) -> Digest:
 
 def _text(data: Mapping[str, Any], name: str) -> str:
     text = data.get(name, "")
-    # JSON can contain halves of characters, which UTF-8 cannot.
+    # JSON can contain lone surrogates, which UTF-8 cannot encode.
     if not isinstance(text, str) or any("\ud800" <= one <= "\udfff" for one in text):
         raise Malformed(name, text, "a text")
     if len(text) > MAX_TEXT_CHARS:

@@ -48,7 +48,7 @@ _QUOTE_FIELDS: Final = (
 
 
 def gateway_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
-    """The domain of quotes and receipts."""
+    """The EIP-712 domain of quotes and receipts."""
     return Eip712Domain("Rackstream Gateway", "1", chain_id, inference_payments)
 
 
@@ -70,7 +70,7 @@ class Price:
         return -(-(input_tokens * self.input + output_tokens * self.output) // MILLION)
 
     def with_cached_down(self, input_tokens: int, cached_tokens: int, cached_price: int) -> Price:
-        """The price with the average input price, if some of the input tokens were cached."""
+        """Blend the cached price into the input price, by the share of cached tokens."""
         if not cached_tokens:
             return self
         total = (input_tokens - cached_tokens) * self.input + cached_tokens * cached_price
@@ -131,7 +131,7 @@ class Quote:
         return Work(self.cluster_id, model_id_of(self.model_owner, self.model))
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the operator signs; `domain` is `gateway_domain`'s."""
+        """The message that the operator signs. `domain` comes from `gateway_domain`."""
         values = (
             int(self.cluster_id),
             model_hash(self.model),
@@ -145,7 +145,7 @@ class Quote:
         )
         if self.cached_input is None:
             return TypedMessage(domain, "Quote", _QUOTE_FIELDS, values)
-        # Another type, so that quotes without this price keep their signatures.
+        # A separate type, so that quotes without a cached price keep their signatures.
         fields = (*_QUOTE_FIELDS, ("cachedInput", "uint256"))
         return TypedMessage(domain, "Quote", fields, (*values, self.cached_input))
 

@@ -179,7 +179,7 @@ def encode_start(summary: BatchSummary) -> bytes:
 
 
 def encode_leaves(leaves: Iterable[Digest], *, is_first: bool) -> bytes:
-    """Some leaves; `is_first` if none were encoded before."""
+    """Encode some leaves. `is_first` means that none were encoded before."""
     text = ", ".join(f'"{to_hex(leaf)}"' for leaf in leaves)
     return (text if is_first or not text else f", {text}").encode()
 

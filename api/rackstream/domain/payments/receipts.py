@@ -88,9 +88,8 @@ class Receipt:
         return self.key == NOBODY
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the gateway signs; its struct hash is the Merkle leaf. `domain` is
-        `gateway_domain`'s.
-        """
+        """The message that the gateway signs; its struct hash is the Merkle leaf. `domain` comes
+        from `gateway_domain`."""
         values = (
             self.id.ljust(32, b"\0"),
             self.gateway,

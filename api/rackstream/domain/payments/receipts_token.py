@@ -50,9 +50,8 @@ class ReceiptsToken:
     def signed(
         cls, domain: Eip712Domain, signer: Signer, payer: Address, gateway: Address, expires_at: int
     ) -> ReceiptsToken:
-        """`domain` is `gateway_domain`'s. The gateway rejects a token that expires in more than
-        MAX_TOKEN_SECONDS.
-        """
+        """Sign a token. `domain` comes from `gateway_domain`. The gateway rejects a token that
+        expires in more than MAX_TOKEN_SECONDS."""
         signature = signer.sign(receipts_request(domain, payer, gateway, expires_at).digest)
         return cls(payer, signer.address, expires_at, signature)
 
@@ -106,5 +105,5 @@ class ReceiptsToken:
 def receipts_request(
     domain: Eip712Domain, payer: Address, gateway: Address, expires_at: int
 ) -> TypedMessage:
-    """The message that a payer or a session key signs; `domain` is `gateway_domain`'s."""
+    """The message that a payer or session key signs. `domain` comes from `gateway_domain`."""
     return TypedMessage(domain, "ReceiptsRequest", _FIELDS, (payer, gateway, expires_at))

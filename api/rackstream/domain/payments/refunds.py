@@ -18,7 +18,7 @@ VALID_BEFORE = MAX_TIME
 
 
 def refund_nonce(payer: Address, receipt_hash: Digest) -> Digest:
-    """`InferencePayments.refundNonce`."""
+    """Compute the same nonce as `InferencePayments.refundNonce`."""
     return bound_nonce(b"Refund", payer, receipt_hash)
 
 

@@ -19,7 +19,7 @@ from typing import Final, Literal, Self
 from rackstream.domain.payments.model_statement import ModelStatement
 from rackstream.errors import Malformed
 
-# The first file is the model itself; others belong to images.
+# The first file is the model itself; the others process images.
 _FILE: Final = re.compile(r"^FROM .*\bsha256[-:]([0-9a-f]{64})$", re.MULTILINE)
 
 
@@ -55,7 +55,7 @@ class ReportedWeights:
 
     @classmethod
     def from_json(cls, data: object) -> Self:
-        """Raises Malformed."""
+        """Parse the JSON form. Raises Malformed."""
         match data:
             case {"kind": "file", "digest": str(digest)}:
                 return cls("file", digest)

@@ -39,7 +39,7 @@ class Spending:
 
     @classmethod
     def from_json(cls, data: Any) -> Spending:
-        """Raises Malformed, KeyError, TypeError or ValueError."""
+        """Parse the JSON form. Raises Malformed, KeyError, TypeError or ValueError."""
         numbers = (
             int(data[name]) for name in ("requests", "inputTokens", "outputTokens", "chargeUsd6")
         )

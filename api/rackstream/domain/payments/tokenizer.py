@@ -66,7 +66,7 @@ class PromptSource:
 
     @classmethod
     def of(cls, text: str) -> PromptSource:
-        """Raises InvalidInput if `text` contains no word."""
+        """Make a source from a text. Raises InvalidInput if it contains no word."""
         return cls(tuple(tokenize(prose(text))))
 
     def prompt(self, number: int, tokens: int) -> str:

@@ -42,7 +42,7 @@ class CollectedPart(NamedTuple):
 
 
 class CollectedEntry(NamedTuple):
-    """An entry of VouchersCollected: what a key paid. Only the key's last 40 bits are known."""
+    """An entry of VouchersCollected: the amount that a key paid, and the key's last 40 bits."""
 
     payer: Address
     key_tail: int
@@ -55,14 +55,14 @@ class CollectedEntry(NamedTuple):
 
 
 def key_tail(key: Address) -> int:
-    """The part of a key that events have."""
+    """The last 40 bits of a key, which is all that events contain."""
     return int.from_bytes(address_bytes(key)) & _KEY_TAIL
 
 
 def unpack_vouchers(
     batch: bytes, domain: Eip712Domain, gateway: Address
 ) -> Sequence[PackedVoucher]:
-    """Decode `collect`'s packed vouchers; `domain` is `payments_domain`'s. Raises Malformed."""
+    """Decode the vouchers of `collect`. `domain` is from `payments_domain`. Raises Malformed."""
     vouchers, at = [], 0
 
     def read(size: int) -> bytes:
@@ -129,7 +129,7 @@ def breakdown_of(
     for voucher in vouchers:
         if voucher.key is not None:
             waiting.setdefault((voucher.payer, key_tail(voucher.key)), []).append(voucher)
-    # What each channel has paid at least, by payer and key.
+    # A lower bound on what each channel has paid, by payer and key.
     paid_usd6: dict[tuple[Address, Address], int] = {}
     collected: list[CollectedPart] = []
     for entry in entries:
@@ -147,7 +147,7 @@ def breakdown_of(
             parts: Sequence[tuple[int, int]] = [
                 (voucher.allocation, left + short_usd6.get(channel, 0))
             ]
-            # Unless something was missing, it paid up to its amount.
+            # Unless money was short, the voucher paid up to its cumulative amount.
             paid_usd6[channel] = before + left if channel in short_usd6 else voucher.cumulative_usd6
         else:
             parts = voucher.allocation.parts

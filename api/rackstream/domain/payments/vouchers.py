@@ -80,7 +80,7 @@ def voucher_message(
 def account_voucher_message(
     domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int
 ) -> TypedMessage:
-    """The same for a payer that is a contract account, which validates it by ERC-1271."""
+    """The voucher message for a contract account, which validates it by ERC-1271."""
     values = (payer, gateway, cumulative_usd6)
     return TypedMessage(domain, "AccountVoucher", _VOUCHER_FIELDS, values)
 
@@ -150,7 +150,7 @@ class Voucher:
         gateway: Address,
         cumulative_usd6: int,
     ) -> Voucher:
-        """Raises OutOfRange if the amount is negative or more than a channel can hold."""
+        """Sign a voucher. Raises OutOfRange if the amount is negative or above MAX_USD6."""
         _check_usd6("cumulativeUsd6", cumulative_usd6)
         message = voucher_message(domain, payer, gateway, cumulative_usd6)
         return cls(payer, signer.address, gateway, cumulative_usd6, signer.sign(message.digest))
@@ -217,7 +217,7 @@ class Lock:
         cover_usd6: int,
         until: int,
     ) -> Lock:
-        """Raises OutOfRange if the amount is negative or more than a channel can hold."""
+        """Sign a lock. Raises OutOfRange if the amount is negative or above MAX_USD6."""
         _check_usd6("coverUsd6", cover_usd6)
         message = lock_message(domain, payer, signer.address, gateway, cover_usd6, until)
         signature = signer.sign(message.digest)
@@ -280,7 +280,7 @@ class Split:
 
 
 Allocation = int | Split
-"""The position in the batch's list of works of the one that receives everything, or a split."""
+"""Either a split, or the index of the one work in the batch that receives everything."""
 
 
 def pack_voucher(voucher: Voucher, allocation: Allocation) -> bytes:

@@ -347,7 +347,7 @@ def _refuse_constant(name: str) -> None:
     raise ValueError(name)
 
 
-# Created once, because each request needs it.
+# The decoder is created once, because every request needs it.
 _DECODER: Final = json.JSONDecoder(object_pairs_hook=_unique, parse_constant=_refuse_constant)
 
 

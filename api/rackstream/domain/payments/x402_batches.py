@@ -64,7 +64,7 @@ class ExactBatch:
         return amounts[places.index(place)] if len(amounts) == len(places) else None
 
     def credit_in(self, place: int, credits: Sequence[int]) -> int:
-        """The same from the settler's calldata, whose words contain a position and an amount."""
+        """Like `credit_at`, but from the settler's calldata: a position and an amount per word."""
         self._paid_at(place)
         return sum(word & _CREDIT for word in credits if word >> 64 == place)
 

@@ -9,12 +9,12 @@ from rackstream.domain.revenue.debt_service import YEAR_SECONDS
 from rackstream.types import BPS
 
 INTEREST_SCALE: Final = BPS * YEAR_SECONDS
-"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, in which every second's is whole."""
+"""Interest is counted in 1/INTEREST_SCALE of 10⁻⁶ dollars, so that it is an integer each second."""
 
 
 @dataclass(slots=True)
 class DebtReplay:
-    """Amounts are in 10⁻⁶ dollars. `advance` before each change."""
+    """Replays one debt, in 10⁻⁶ dollars. Call `advance` before each change."""
 
     rate_bps: int = 0
     principal: int = 0

@@ -52,7 +52,7 @@ class DebtService:
         )
 
     def largest(self) -> Instalment:
-        """The first of the largest instalments. The table is not empty."""
+        """The largest instalment, or the first of equal ones. The table must not be empty."""
         return max(self.instalments(), key=lambda one: one.amount_usd6)
 
     def burden_up(self, now: int) -> int:
@@ -67,9 +67,8 @@ class DebtService:
         return max(debt_usd6 + interest_up(debt_usd6, self.rate_bps, lasting) - allowed, 0)
 
     def late_seconds(self, debt_usd6: int, now: int) -> int:
-        """Return the seconds since the present debt would last have been in order. A loan is in
-        default once this exceeds its grace period.
-        """
+        """How far the loan is behind its table, in seconds. Beyond its grace period, it is in
+        default."""
         if self._is_in_order(debt_usd6, now, 0):
             return 0
         low, high = 0, now
@@ -85,7 +84,7 @@ class DebtService:
         return debt_usd6 <= allowed + interest_up(allowed, self.rate_bps, late)
 
     def due_up(self, start: int, end: int) -> int:
-        """Interest and principal that fall due between two seconds if the table is kept."""
+        """The interest and principal due between two Unix seconds if the loan follows its table."""
         principal = self.scheduled_down(start) - self.scheduled_down(end)
         # The area below the table, in principal × seconds. Its lines bend at the periods' ends.
         bends = (self.starts_at + n * PERIOD_SECONDS for n in range(len(self.table) + 1))

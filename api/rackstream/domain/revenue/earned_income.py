@@ -100,7 +100,7 @@ class EarnedIncome:
     index: int = 0
 
     def until(self, index: int) -> int:
-        """All income until the index had this value."""
+        """The total income up to the moment when the index had this value."""
         return self.earned + self.units * (index - self.index)
 
     def change(self, index: int, units: int) -> None:

@@ -1,9 +1,8 @@
-"""A cluster's money in exact integers, computed from the contracts' documentation and not from
-their code: who should have got what at any second.
+"""An exact integer model of a cluster's money: the amount that each party is owed at any second.
 
-An outlook runs it into the future, and `rackstream scenario` compares it with the contracts every
-month. It also answers what no contract does yet: what a reserve for operating cost and debt service
-would change (`cushion_usd6`).
+It follows the contracts' documentation, not their code. An outlook runs it into the future, and
+`rackstream scenario` compares it with the contracts every month. It can also model a reserve for
+operating cost and debt service (`cushion_usd6`), which no contract has.
 """
 
 from __future__ import annotations
@@ -65,7 +64,7 @@ class LoanModel:
     grace_seconds: int = GRACE_SECONDS
     principal: int = field(init=False)
     interest: int = 0
-    """All of it, paid or not, in 1/INTEREST_SCALE, until `until`."""
+    """All interest up to `until`, paid or not, in 1/INTEREST_SCALE."""
     assigned: int = 0
     booked: int = 0
     prepaid: int = 0
@@ -84,7 +83,7 @@ class LoanModel:
         return _up(scaled, INTEREST_SCALE)
 
     def due(self, now: int) -> int:
-        """All that has fallen due from the waterfall until now."""
+        """The total that has fallen due to this loan from the waterfall so far."""
         may_stand = 0 if self.is_swept or self.is_called else self.service.scheduled_down(now)
         return max(0, self.interest_at(now) + self.service.lent_usd6 - may_stand - self.prepaid)
 
@@ -98,12 +97,12 @@ class LoanModel:
         return self.owed(now) - (self.assigned - self.booked) > allowed + interest
 
     def book(self, now: int) -> None:
-        """Divide among the lenders what the waterfall assigned."""
+        """Divide the waterfall's payments to this loan among its lenders."""
         amount, self.booked = self.assigned - self.booked, self.assigned
         self._pay(amount, now)
 
     def repay(self, limit: int, now: int) -> int:
-        """Repay outside the waterfall, at most what is owed; what was taken."""
+        """Repay outside the waterfall, at most the debt. Returns the amount repaid."""
         self.book(now)
         taken = min(limit, self.owed(now))
         self.prepaid += taken
@@ -153,7 +152,7 @@ class LifeModel:
     # -------------------------------------------------------------- operating cost
 
     def report(self, hours: int, energy_wh: int, down_gpus: int = 0) -> None:
-        """The next hours, with the energy of each. GPUs that are down cost only their energy."""
+        """Report the next hours and their energy. GPUs that are down cost only their energy."""
         self.available_gpu_seconds += (self.terms.gpu_count - down_gpus) * hours * HOUR
         self.hours += hours
         self.energy_wh += hours * energy_wh
@@ -221,19 +220,19 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Counted at once: the model is asked for the holders' income when it has streamed."""
+        """Credit the holders at once: their income is read only after it has streamed."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)
 
     def sweep(self, is_on: bool, now: int) -> None:
-        """Only the most junior loan that is owed money can sweep cash."""
+        """Turn the cash sweep on or off. Only the most junior unpaid loan can sweep."""
         last = next((loan for loan in reversed(self.loans) if loan.owed(now)), None)
         for loan in self.loans:
             loan.is_swept = is_on and loan is last
 
     def refinance(self, now: int) -> int:
-        """The second loan lends what the first is owed, and repays it; the amount."""
+        """Repay the first loan with money from the second. Returns the amount."""
         old, spare = self.loans[:2]
         amount = old.repay(old.owed(now), now)
         lent = replace(spare.service, lent_usd6=amount, starts_at=now)
@@ -257,7 +256,7 @@ class LifeModel:
     # -------------------------------------------------------------- the end
 
     def wind_up(self, price: int, now: int) -> tuple[int, int, int]:
-        """Sell the GPUs: what lenders, operator and holders get of the price."""
+        """Sell the GPUs, and return the parts of the price for lenders, operator and holders."""
         self.distribute(now)
         left = price
         for loan in self.loans:

@@ -30,7 +30,7 @@ LATE_DAYS: Final = 31 + 10
 
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
-"""From this age of a cluster on, `unchecked` is a warning."""
+"""Once a cluster is this old, the result `unchecked` is a warning."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
 """The compared days, and the month before them."""
@@ -63,7 +63,7 @@ class Yardstick(NamedTuple):
 
 
 class Day(NamedTuple):
-    """A day in UTC, counted from 1970. Its busy time includes the hidden one."""
+    """A day in UTC, counted from 1970. Its busy time includes time falsely reported as idle."""
 
     number: int
     busy_gpu_seconds: int
@@ -134,7 +134,7 @@ def income_days(
 
 
 def _days_of(payment: Payment, first: Epoch) -> range:
-    """Income from outside that states no period is that of the 30 days up to its payment."""
+    """The days that a payment is for. Outside income without a period covers the 30 days before."""
     stop = payment.epoch // 24 + 1
     start = stop - (MONTH_DAYS if payment.source is Source.OUTSIDE else 1)
     if payment.period is not None:
@@ -143,8 +143,8 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 
 
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
-    """Check the result of `income_days`. Without a yardstick, the month before the compared days
-    takes its place. That month can show a fall, but may itself have been too low."""
+    """Check the result of `income_days`. Without a yardstick, compare with the month before. That
+    can reveal a fall in income, but the earlier month may itself have been too low."""
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)
     if yardstick is None:

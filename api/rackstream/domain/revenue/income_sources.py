@@ -17,7 +17,7 @@ from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 WINDOW_HOURS: Final = 30 * 24
 STATEMENT_LAG_HOURS: Final = 35 * 24
-"""A monthly statement arrives after its month. Until then, the one before gives the rate."""
+"""A monthly statement arrives after its month. Until then, the previous one gives the rate."""
 
 
 @dataclass(frozen=True)
@@ -165,7 +165,7 @@ def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
 
 
 def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
-    """The part of the amounts that falls into these epochs, if each is even over its period."""
+    """The part of the amounts in these epochs, if each is spread evenly over its period."""
     return sum(
         usd6
         * max(min(period.stop, epochs.stop) - max(period.start, epochs.start), 0)

@@ -40,7 +40,7 @@ _ONE: Final = 10**9
 
 
 class Debt(NamedTuple):
-    """A loan, and what it is owed when the outlook starts."""
+    """A loan, and its outstanding debt when the outlook starts."""
 
     service: DebtService
     owed_usd6: int
@@ -90,7 +90,7 @@ class Case:
 
     @cached_property
     def months(self) -> list[Payday]:
-        """The last one includes the resale and the reserve."""
+        """The payout of each month. The last one includes the resale and the reserve."""
         deal = self.deal
         model = LifeModel(deal.terms, deal.now, (deal.shares,), reserve=deal.reserve_usd6)
         model.operator = -deal.shortfall_usd6
@@ -144,7 +144,7 @@ class Case:
 
     @cached_property
     def return_bps(self) -> int:
-        """The internal rate of return a year. The search ends at a doubling in each month."""
+        """The annual internal rate of return. The search is capped at 100 % a month."""
 
         def is_above(factor: int) -> bool:
             balance = self.stake_usd6 * _ONE

@@ -1,4 +1,4 @@
-"""The reference with which a line of a statement from outside is paid to a cluster.
+"""The payment reference for one line of a statement of outside income.
 
 | bytes | content                                       |
 |-------|-----------------------------------------------|

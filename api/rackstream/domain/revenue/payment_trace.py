@@ -113,7 +113,7 @@ PLACES: Final[Mapping[Place, str]] = {
     Place.STREAMING: "holders, still to stream",
     Place.HOLDER: "holder",
 }
-"""Each place in a few words, for people."""
+"""A short description of each place."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +181,7 @@ EVENTS: Final[Mapping[Event, str]] = {
     Event.DISTRIBUTED: "split by the waterfall",
     Event.STREAMED: "added to the holders' stream",
 }
-"""Each event in a few words, for people."""
+"""A short description of each event."""
 
 
 @dataclass(frozen=True, slots=True)

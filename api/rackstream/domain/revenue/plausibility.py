@@ -15,7 +15,7 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.types import Epoch
 
 HOURS: Final = 24
-"""The energy of single hours is too noisy."""
+"""Energy is checked over this many hours, because single hours are too noisy."""
 
 IDLE_MARGIN: Final = 2
 STALLED_POWER: Final = Fraction(5, 4)
@@ -70,7 +70,7 @@ def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
 
 
 def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
-    """The least time that was busy, but reported as idle, if the day's energy is true."""
+    """A lower bound on the busy time that was reported as idle, from the day's energy."""
     excess = sum(3_600 * hour.figures.energy_wh - _max_joules(hour) for hour in day)
     watts = max((hour.max_watts - IDLE_MARGIN * hour.idle_watts for hour in day), default=0)
     idle = sum(hour.figures.contracted_gpu_seconds - hour.figures.busy_gpu_seconds for hour in day)

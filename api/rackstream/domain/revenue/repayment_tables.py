@@ -16,7 +16,7 @@ from rackstream.types import BPS
 
 
 def level_payments(rate_bps: int, periods: int) -> tuple[int, ...]:
-    """Every payment of principal and interest together is the same."""
+    """An annuity: principal plus interest is the same in every period."""
     growth = 1 + Fraction(rate_bps * PERIOD_SECONDS, BPS * YEAR_SECONDS)
     if growth == 1:
         return equal_parts(rate_bps, periods)
@@ -31,12 +31,12 @@ def equal_parts(_rate_bps: int, periods: int) -> tuple[int, ...]:
 
 
 def at_the_end(_rate_bps: int, periods: int) -> tuple[int, ...]:
-    """Interest alone, and the whole principal in the last period."""
+    """A bullet loan: only interest is paid until the last period repays the principal."""
     return (*(BPS for _ in range(periods - 1)), 0)
 
 
 def max_payment_bps(rate_bps: int, table: tuple[int, ...]) -> int:
-    """The most principal and interest of one period, rounded down as a Facility does."""
+    """The largest payment of one period, with interest, rounded down as a Facility does."""
     return max(
         before - after + before * rate_bps * PERIOD_SECONDS // (BPS * YEAR_SECONDS)
         for before, after in pairwise((BPS, *table))

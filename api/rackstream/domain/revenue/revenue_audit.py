@@ -40,7 +40,7 @@ class Payment:
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """`account` is related to the cluster from epoch `first` to `last`, inclusive, or still is."""
+    """The epochs in which `account` is a related party. `last` is inclusive; None if ongoing."""
 
     account: Address
     first: Epoch
@@ -94,10 +94,10 @@ class AuditedHour:
 
 
 def is_billing_known(gpu_seconds: int, billable_gpu_seconds: int, paid_usd6: int) -> bool:
-    """Whether the billable time of a period says what customers paid for.
+    """Whether a period's billable time reflects what customers paid for.
 
-    Agents that do not know which GPU time is paid for report none as billable. That is the case if
-    customers paid although GPUs worked for nobody.
+    Agents that do not know which GPU time is paid for report none as billable. This shows as a
+    period with busy time and payments, but no billable time.
     """
     return bool(billable_gpu_seconds or not gpu_seconds or not paid_usd6)
 

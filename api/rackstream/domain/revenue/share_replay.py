@@ -48,7 +48,7 @@ class IncomeAccount:
     pledged: dict[Address, int] = field(default_factory=dict)
 
     def earned(self, index: int) -> int:
-        """Earned and not paid out until the income index had this value."""
+        """The unclaimed income at the moment when the income index had this value."""
         return self.income.until(index) - (self.claimed_usd6 << INDEX_BITS)
 
     def claimable_usd6(self, index: int) -> int:
@@ -67,8 +67,10 @@ class IncomeAccount:
 
 @dataclass(slots=True)
 class ShareReplay:
-    """The income stream of a share, and its accounts. An account that is missing is new, so all
-    accounts of the owners in the next events are needed to continue from stored ones.
+    """The income stream of a share, and its accounts.
+
+    A missing account is treated as new. To continue from stored state, first load all accounts of
+    the owners in the next events.
     """
 
     stream: IncomeIndex = field(default_factory=IncomeIndex)

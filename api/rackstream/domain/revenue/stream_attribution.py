@@ -20,9 +20,9 @@ NOBODY = Address("0x0000000000000000000000000000000000000000")
 
 
 class Earner(NamedTuple):
-    """A holder, or the payee of assigned income from `owner`'s shares.
+    """A holder, or the payee of income assigned from `owner`'s shares.
 
-    After a recovery, an owner can be the payee of its own shares, which is an account apart.
+    After a recovery, an owner can be the payee of its own shares. That is a separate account.
     """
 
     owner: Address

@@ -225,7 +225,7 @@ class WaterfallReplay:
         return Epoch(resolved if self.last_epoch is None else min(resolved, self.last_epoch))
 
     def _has_ended(self, at: int) -> bool:
-        """Whether no operating cost can come any more."""
+        """Whether the cluster can incur no further operating cost."""
         return self.last_epoch is not None and self._resolved(at) >= self.last_epoch
 
     def _final_cost(self, resolved: Epoch) -> Fraction:

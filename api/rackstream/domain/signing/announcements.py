@@ -32,7 +32,7 @@ _FIELDS: Final = (
 
 @dataclass(frozen=True)
 class Announcement:
-    """One with a higher `number` replaces it. Only a gateway has a `cluster_id`."""
+    """A service's URL. A higher `number` replaces it. Only a gateway has a `cluster_id`."""
 
     service: Service
     signer: Address
@@ -64,7 +64,7 @@ class Announcement:
 
     @classmethod
     def from_json(cls, value: object, chain_id: int) -> Announcement:
-        """Raises InvalidInput. The signature is not verified."""
+        """Parse the JSON form without verifying its signature. Raises InvalidInput."""
         fields = parse_object(value, "announcement")
         if (service := fields.get("service")) not in get_args(Service):
             raise Malformed("service", service, " or ".join(get_args(Service)))
@@ -80,7 +80,7 @@ class Announcement:
 
 
 def parse_public_url(value: object, chain_id: int) -> str:
-    """Raises Malformed. Only services of a local chain can do without TLS."""
+    """Parse a service's URL, which needs TLS except on a local chain. Raises Malformed."""
     match = _URL.fullmatch(value) if isinstance(value, str) else None
     if match is None or (match[1] == "http" and chain_id != LOCAL_CHAIN_ID):
         raise Malformed("the public URL", value, "https://HOST, without a password or a query")

@@ -14,9 +14,9 @@ MIN_VECTORISED: Final = 256
 """Fewer messages are hashed one by one, so that a small job need not load the compiler."""
 
 _RATE: Final = 17
-"""Words that a permutation absorbs."""
+"""The number of words that one permutation absorbs."""
 
-# Their states fit the second cache.
+# The states of this many messages fit into the CPU's L2 cache.
 _AT_ONCE: Final = 1_000
 
 
@@ -40,7 +40,7 @@ def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
 
 @cache
 def _may_compile() -> bool:
-    """A sandbox can forbid new executable memory, as systemd's `MemoryDenyWriteExecute` does."""
+    """Whether new executable memory is allowed. Sandboxes such as systemd's can forbid it."""
     from llvmlite import binding  # type: ignore[import-untyped]
 
     try:

@@ -14,7 +14,7 @@ from sha3 import keccak_256 as _keccak_256  # type: ignore[import-untyped]
 from rackstream.types import Digest
 
 new_keccak: Callable[[bytes], Any] = _keccak_256
-"""A hash object over these bytes, for loops in which a further call would matter."""
+"""Creates a hash object directly, for hot loops in which a wrapper call would matter."""
 
 
 def keccak256(data: bytes) -> Digest:

@@ -26,7 +26,7 @@ def merkle_roots(trees: NDArray[Any], leaves: NDArray[np.void]) -> NDArray[np.vo
 def _roots(leaves: NDArray[np.void]) -> NDArray[np.void]:
     """The root of each row."""
     trees, size = leaves.shape
-    # By word of the hash, position in the tree, and tree: every step then works on long rows.
+    # The axes are hash word, position in the tree, and tree, so every step works on long rows.
     nodes = np.empty((4, 2 * size - 1, trees), "<u8")
     nodes[:, size - 1 :] = _sorted(leaves).view("<u8").reshape(trees, size, 4)[:, ::-1].T
     stop = size - 1

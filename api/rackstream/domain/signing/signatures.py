@@ -56,7 +56,7 @@ class Signer:
         return cls(bytes(key))
 
     def sign(self, digest: Digest) -> Signature:
-        """65 bytes: r, s, v. Deterministic (RFC 6979): equal digests have equal signatures."""
+        """Sign a digest; returns r, s and v in 65 bytes. Signing is deterministic (RFC 6979)."""
         signed = self._key.sign_recoverable(digest, hasher=None)
         return Signature(signed[:64] + bytes([27 + signed[64]]))
 

@@ -27,7 +27,7 @@ def unwrapped(signature: bytes) -> bytes:
     if not is_wrapped(signature):
         return signature
     content = signature[: -len(_MARK)]
-    # The third of three values: a word with the place of its length, which precedes its bytes.
+    # The signature is the third ABI value. Its word is the offset of its length and bytes.
     place = int.from_bytes(content[2 * _WORD : 3 * _WORD])
     start = place + _WORD
     size = int.from_bytes(content[place:start])

@@ -28,7 +28,7 @@ from numpy.typing import NDArray
 from rackstream.domain.telemetry.packed_batches import batch_starts
 from rackstream.domain.telemetry.shards import Block
 
-# As `HEADER` and `SAMPLE` in `packed_batches`.
+# These columns match `HEADER` and `SAMPLE` in `packed_batches`.
 _HEADER: Final = {
     "count": "<u4",
     "cluster_id": "<u4",
@@ -71,7 +71,7 @@ class BatchColumns:
 
     @classmethod
     def of(cls, batches: Columns, samples: Columns, gpu_ids: NDArray[np.void]) -> BatchColumns:
-        """`samples` is as `samples_of` returns it."""
+        """Build the columns from batches and samples, in the form that `samples_of` returns."""
         gpu, at_ms, xid = samples["gpu"], samples["at_ms"], samples["xid"]
         ends = np.cumsum(batches["count"], dtype=np.intp)
         is_edge = np.ones(len(gpu) + 1, bool)
@@ -107,8 +107,8 @@ class BatchColumns:
 
     @classmethod
     def from_block(cls, block: Block) -> BatchColumns:
-        """A block without signatures lacks the columns of `_SIGNED`. Raises zstandard.ZstdError if
-        it is damaged."""
+        """Decode a block. Without signatures, it lacks the columns of `_SIGNED`. Raises
+        zstandard.ZstdError if it is damaged."""
         roots = np.frombuffer(block.roots, "V32")
         read = _reader(block.samples)
         headers = {name: read(_HEADER[name], len(roots)) for name in _MEASURED}
@@ -186,7 +186,7 @@ def rows_of(columns: Columns, positions: NDArray[Any]) -> Columns:
 
 
 def rows_where(columns: Columns, is_kept: NDArray[np.bool_]) -> Columns:
-    """Returns `columns` itself if all rows are kept."""
+    """Filter the rows. Returns `columns` itself if all are kept."""
     return columns if is_kept.all() else rows_of(columns, np.flatnonzero(is_kept))
 
 
@@ -232,7 +232,7 @@ def _numbered(ids: NDArray[np.void]) -> tuple[NDArray[np.void], NDArray[np.uint3
 
 
 def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> NDArray[np.intp]:
-    """`length` numbers from each start on, concatenated."""
+    """Concatenate the ranges with these starts and lengths."""
     shifts = starts - (np.cumsum(lengths) - lengths) * step
     numbers: NDArray[np.intp] = np.repeat(shifts, lengths)
     numbers += np.arange(0, len(numbers) * step, step)
@@ -240,7 +240,7 @@ def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> N
 
 
 def _members(sizes: NDArray[Any], is_chosen: NDArray[np.bool_]) -> NDArray[np.intp]:
-    """The positions in the chosen groups, of consecutive groups with these sizes."""
+    """The positions of the items in the chosen groups. Groups are consecutive, with `sizes`."""
     chosen = np.flatnonzero(is_chosen)
     lengths = sizes.take(chosen).astype(np.intp)
     return _ranges(np.cumsum(sizes, dtype=np.intp).take(chosen) - lengths, lengths)

@@ -42,13 +42,13 @@ class SignedReport:
     signature: Signature
 
     def digest(self, domain: Eip712Domain) -> Digest:
-        """The signed digest; `domain` is `oracle_domain`'s."""
+        """The signed digest. `domain` comes from `oracle_domain`."""
         return report_digest(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
         )
 
     def signer(self, domain: Eip712Domain) -> Address:
-        """The signer's account; `domain` is `oracle_domain`'s. Raises BadSignature."""
+        """The signer's account. `domain` comes from `oracle_domain`. Raises BadSignature."""
         return recover(self.digest(domain), self.signature)
 
 

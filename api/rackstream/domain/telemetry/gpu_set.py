@@ -118,7 +118,7 @@ class GpuRecord:
 
     @classmethod
     def from_json(cls, value: object) -> GpuRecord:
-        """Raises Malformed, OutOfRange or Incoherent, also if `gpuId` is not the UUID's hash."""
+        """Parse a record, and check that `gpuId` is the UUID's hash. Raises InvalidInput."""
         if not isinstance(value, Mapping):
             raise Malformed("gpus", value, "objects")
         uuid = value.get("uuid")

@@ -22,7 +22,7 @@ from rackstream.types import MAX_GPUS, Digest, GpuId
 
 PAGE_GPUS: Final = 4_096
 
-# UUIDs are printable, so they contain neither.
+# UUIDs are printable, so they cannot contain these separators.
 _PAGE_START: Final = b"\n"
 _SEPARATOR: Final = b"\t"
 
@@ -59,7 +59,7 @@ class GpuTable:
 
     @property
     def pages(self) -> int:
-        """An empty table has one empty page."""
+        """The number of pages. An empty table has one empty page."""
         return max(len(self._uuids), 1)
 
     def page(self, page: int) -> list[GpuRecord]:
@@ -78,7 +78,7 @@ class GpuTable:
         return self.records(start, bisect_right(positions, agent, key=agent_at))
 
     def checked_root(self) -> Digest:
-        """`GpuSet.root`, after its checks. Raises Oversized or Duplicated."""
+        """Compute `GpuSet.root`, with the same checks. Raises Oversized or Duplicated."""
         if len(self) > MAX_GPUS:
             raise Oversized("GPUs", len(self), MAX_GPUS)
         seen: set[bytes] = set()
@@ -93,7 +93,7 @@ class GpuTable:
         )
 
     def changed(self, removed: Collection[GpuId], added: Iterable[GpuRecord]) -> GpuTable:
-        """The table without some GPUs and with others. Raises NotFound."""
+        """A copy of the table with GPUs removed and added. Raises NotFound."""
         missing: set[bytes] = set(removed)
 
         def kept() -> Iterator[bytes]:

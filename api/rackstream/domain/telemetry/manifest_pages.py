@@ -53,14 +53,14 @@ class ProvenPage:
 
     @classmethod
     def parse(cls, body: bytes) -> ProvenPage:
-        """Raises InvalidInput. The caller verifies the proof."""
+        """Parse a page. The caller verifies its proof. Raises InvalidInput."""
         fields, gpus = _message(body)
         proof = _digests(fields, "proof", MAX_DEPTH)
         return cls(gpus.cluster_id, GpuTable.of(gpus), merkle_root(gpu.leaf for gpu in gpus), proof)
 
 
 def proven_pages(gpus: GpuSet) -> Iterator[bytes]:
-    """The pages that submit a manifest."""
+    """Split a manifest into pages with proofs, for submission."""
     by_leaf = {gpu.leaf: gpu for gpu in gpus}
     for leaves, proof in subtrees(by_leaf, _depth(len(gpus))):
         page = (by_leaf[leaf] for leaf in leaves)
@@ -98,7 +98,7 @@ def whole(cluster_id: ClusterId, table: GpuTable) -> bytes:
 
 
 def parse_whole(manifest: bytes) -> tuple[ClusterId, GpuTable]:
-    """Any manifest; that of `streamed` a page at a time, in a fraction of the memory.
+    """Parse a whole manifest. The output of `streamed` is read page by page, to save memory.
 
     Raises InvalidInput. `GpuTable.checked_root` finds a GPU that is in two pages.
     """
@@ -138,7 +138,7 @@ class Difference:
 
     @classmethod
     def parse(cls, body: bytes) -> Difference:
-        """Raises InvalidInput."""
+        """Parse a difference. Raises InvalidInput."""
         fields, added = _message(body)
         base, root = (parse_digest(fields.get(key), key) for key in ("base", "root"))
         removed = [GpuId(gpu_id) for gpu_id in _digests(fields, "removed", PAGE_GPUS)]

@@ -86,7 +86,7 @@ class PackedBatch(NamedTuple):
         return Digest(self.packed[ROOT_AT : ROOT_AT + 32])
 
     def received(self, at_ms: int) -> bytes:
-        """`packed`, with this time of arrival."""
+        """A copy of `packed` with this time of arrival."""
         packed = self.packed
         return packed[:_ARRIVAL_AT] + at_ms.to_bytes(8, "little") + packed[_ARRIVAL_AT + 8 :]
 
@@ -132,5 +132,5 @@ def unpack_batches(packed: bytes) -> Iterator[ReceivedBatch]:
 
 
 def json_lines(packed: bytes) -> bytes:
-    """Concatenated batches as their agents signed them, one a line."""
+    """Convert packed batches to their signed JSON, one per line."""
     return b"".join(found.signed.to_json() + b"\n" for found in unpack_batches(packed))

@@ -107,7 +107,7 @@ class _Part(NamedTuple):
     def all_of(
         cls, parts: Sequence[BatchColumns], ids: NDArray[np.void], sizes: _Positions
     ) -> Iterator[_Part]:
-        """`sizes`: for each row, the number of GPUs of the node that it names, else 0."""
+        """Build the parts. `sizes` has each node's GPU count in its first row, and 0 elsewhere."""
         # A block usually has the GPUs of the roster, or else those of the block before.
         known, rows, whole, start = ids.tobytes(), np.arange(len(ids), dtype=np.int32), sizes, 0
         row_of: dict[bytes, int] = {}
@@ -117,7 +117,7 @@ class _Part(NamedTuple):
                 row_of = row_of or {gpu_id: row for row, gpu_id in enumerate(ids.tolist())}
                 rows = np.array([row_of.get(it, -1) for it in part.gpu_ids.tolist()], np.int32)
                 whole = np.append(sizes, 0).take(rows)
-                # Only if the node's other GPUs follow. No run passes the end of the list.
+                # A node is whole only if its other GPUs follow. No run passes the end of the list.
                 last = np.minimum(np.arange(len(rows)) + np.maximum(whole, 1), len(rows)) - 1
                 jumps = np.cumsum(np.diff(rows, prepend=0) != 1)
                 whole[jumps.take(last) != jumps] = 0
@@ -125,8 +125,8 @@ class _Part(NamedTuple):
             start += len(part)
 
     def readings(self) -> Columns:
-        """The batches that are a whole node at one time and nothing unusual, as samples of its
-        first GPU, with the sums of the values."""
+        """Sum each regular batch (a whole node at one time) into a sample of the node's first
+        GPU."""
         runs, values = self.columns.runs, self.columns.values
         run_counts, gpus = self.columns.run_counts, runs["gpu"].astype(np.intp)
         ends = np.cumsum(runs["length"], dtype=np.intp)

@@ -29,9 +29,8 @@ _POSSESSION_FIELDS = (("operator", "address"), ("signer", "address"))
 
 
 def possession_message(domain: Eip712Domain, operator: Address, signer: Address) -> TypedMessage:
-    """The message that a reporter's key signs as proof that `operator` possesses it; `domain` is
-    `reporter_registry_domain`'s.
-    """
+    """The message that a reporter's key signs to prove that `operator` possesses it. `domain` comes
+    from `reporter_registry_domain`."""
     return TypedMessage(domain, "Possession", _POSSESSION_FIELDS, (operator, signer))
 
 
@@ -57,9 +56,8 @@ def report_digest(
     root: Digest,
     figures: Iterable[int],
 ) -> Digest:
-    """The EIP-712 digest of a report. `figures` are packed words, ascending by cluster; `domain` is
-    `oracle_domain`'s.
-    """
+    """The EIP-712 digest of a report. `figures` are packed words, ascending by cluster. `domain`
+    comes from `oracle_domain`."""
     return _report_message(domain, reporter_set_id, epoch, round_, root, figures).digest
 
 
@@ -137,11 +135,11 @@ class Report:
         return [cluster.figures.pack() for cluster in self.clusters]
 
     def digest(self, domain: Eip712Domain) -> Digest:
-        """The EIP-712 digest that a reporter signs; `domain` is `oracle_domain`'s."""
+        """The EIP-712 digest that a reporter signs. `domain` comes from `oracle_domain`."""
         return self.message(domain).digest
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that a reporter signs; `domain` is `oracle_domain`'s."""
+        """The message that a reporter signs. `domain` comes from `oracle_domain`."""
         return _report_message(
             domain, self.reporter_set_id, self.epoch, self.round, self.root, self.figures
         )

@@ -95,7 +95,7 @@ class Roster:
         )
 
     def former_shards(self, earlier: Roster) -> dict[int, list[int]]:
-        """Map each shard to the other shards that its GPUs were in, in `earlier`."""
+        """Map each shard to the other shards that held its GPUs in the roster `earlier`."""
         left: dict[GpuId, int] = {}
         joined: dict[GpuId, int] = {}
         for shard in range(SHARDS):

@@ -40,7 +40,7 @@ class Rules:
 
 
 FIRST_VERSION: Final = 1
-"""Applies from epoch 0 on. Reporters that publish no version know only this one."""
+"""The version that applies from epoch 0. Reporters that publish no version use it."""
 
 RULES: Final[dict[int, Rules]] = {
     FIRST_VERSION: Rules(DRAINING_XIDS_1),

@@ -118,7 +118,7 @@ def sample_leaf(sample: Sample) -> Digest:
 
 
 def sample_leaves(samples: Iterable[tuple[bytes, int, int, int, int, int]]) -> Iterator[Digest]:
-    """The `sample_leaf` of each."""
+    """Compute `sample_leaf` for each sample."""
     return keccak256_each(keccak256_each(starmap(_SAMPLE_WORDS.pack, samples)))
 
 
@@ -207,10 +207,10 @@ class SampleBatch:
         return merkle_root(self.leaves)
 
     def digest(self, domain: Eip712Domain) -> Digest:
-        """The digest that the agent signs, which is also the batch's id; `domain` is
-        `agent_domain`'s.
+        """The digest that the agent signs, which is also the batch's id.
 
-        It includes the agent, so that equal declarations of two agents have different ids.
+        `domain` comes from `agent_domain`. The digest includes the agent, so that equal
+        declarations of two agents have different ids.
         """
         return batch_digest(
             domain,
@@ -301,7 +301,7 @@ BATCH_ADAPTER: TypeAdapter[SampleBatchJson] = TypeAdapter(SampleBatchJson)
 """Validates the structure of a batch; services publish its JSON Schema."""
 
 _SAMPLE_FIELDS = itemgetter(*SampleJson.__annotations__)
-# A third of the time of `Sample(…)`, which is a function in Python.
+# This takes a third of the time of `Sample(…)`, whose constructor is written in Python.
 _new_sample = partial(tuple.__new__, Sample)
 
 

@@ -1,4 +1,4 @@
-"""Tracks an agent's progress, and the sequence numbers that a reporter has of it."""
+"""Tracks an agent's progress, and which of its sequence numbers a reporter has stored."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class Sequences:
         """The progress up to the first gap that may lack samples from `from_ms` on.
 
         Batches can arrive out of order, and a declaration is valid only together with all earlier
-        batches. There must be a run.
+        batches. At least one batch must be stored.
         """
         reached = next(
             (run for run, later in pairwise(self.runs) if later.first_through_ms >= from_ms),

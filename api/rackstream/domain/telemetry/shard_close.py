@@ -38,14 +38,14 @@ from rackstream.domain.telemetry.shards import (
 )
 from rackstream.types import Epoch, GpuId
 
-# As a row of `Roster`.
+# The layout of a row of `Roster`.
 _GPU: Final = np.dtype(
     [("agent", "V20"), ("id", "V32"), ("from", "<u8"), ("until", "<u8"), ("interval", "<u4")]
 )
 _END: Final = LOOKBACK_MS + EPOCH_MS
 _TIME_BITS: Final = _END.bit_length()
 _VALUES: Final = ("busy_bps", "billable_bps", "energy_mj", "xid")
-# As `abi.encode` writes it: each number is at the end of a word.
+# The layout of `abi.encode`: each number is at the end of a word.
 _ENCODED_SAMPLE: Final = np.dtype(
     {
         "names": ["gpu", "at_ms", *_VALUES],
@@ -218,7 +218,7 @@ def _measure(
     np.copyto(used, counter, where=counter < before)
     used *= has_next & (at[:-1] >= since.take(gpu[1:])) & (at[1:] <= until_of[1:])
     index = (at[1:] // PERIOD_MS).astype(np.intp)
-    # In halves, because the sum of forged counters can exceed 64 bits.
+    # Sum in two halves, because the sum of forged counters can exceed 64 bits.
     large = np.flatnonzero(used >= 2**32)
     high = _sums(index[large], used[large] >> np.uint64(32), size).tolist()
     low = _sums(index, used.astype(np.uint32), size).tolist()
@@ -246,7 +246,7 @@ def _node_roots(
     reading = _key(node_of.take(samples["gpu"]), samples["at"])
     batch, counts = samples["batch"], batches["count"]
 
-    # A batch is a reading if all its samples count and are in it, and no other sample is.
+    # A batch equals a reading if all its samples count and the reading has exactly these samples.
     reading_of = np.full(len(counts), -1)
     reading_of[batch] = reading
     inside = np.bincount(batch[reading == reading_of.take(batch)], minlength=len(counts))

@@ -1,6 +1,6 @@
 """The jobs that a reporter and its workers run on stored batches.
 
-The functions import numpy themselves. It takes a tenth of a second, which a start should not.
+The functions import numpy themselves, so that it does not delay the start by 0.1 s.
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ _SAMPLE: Final = re.compile(
 _SOURCES: Final = {source.label.encode(): source for source in EnergySource}
 
 Verified = PackedBatch | RackstreamError
-"""A batch, or else a subclass of InvalidInput or BadSignature."""
+"""A verified batch, or its error: BadSignature or a subclass of InvalidInput."""
 
 
 def verify_batches(bodies: Sequence[bytes], domain: Eip712Domain) -> list[Verified]:

@@ -32,10 +32,10 @@ DRAINING_XIDS_4: Final = DRAINING_XIDS_2 | {RESET_NEEDED, SLOWED, NVLINK_LOST}
 
 
 def graver_xid(earlier: int, later: int) -> int:
-    """The error to report if a sample can have only one; of two equally grave ones, the later.
+    """The more serious of two errors, since a sample holds only one. On a tie, the later.
 
-    An error that is downtime by all versions of the rules precedes one that is downtime by a later
-    version only. 0 is no error.
+    An error that is downtime under all versions of the rules outranks one that is downtime only
+    under a later version. 0 means no error.
     """
     return earlier if _gravity(earlier) > _gravity(later) else later
 

@@ -1,4 +1,4 @@
-"""Pays for a request that was charged when the process ended, before its answer was sent."""
+"""The payment of a request that was charged, but whose process ended before it answered."""
 
 from __future__ import annotations
 
@@ -26,26 +26,26 @@ class ChargedBefore:
         return self._receipt.id
 
     def response(self, charge_usd6: int | None) -> PaymentResponse:
-        """The charge that was made before."""
+        """The payment details of the earlier charge."""
         return PaymentResponse(
             True, self._network, payer=self.payer, amount=self._receipt.charge_usd6
         )
 
     def hold(self, cost: Cost) -> None:
-        """The request is paid."""
+        """Do nothing: the request is already paid."""
 
     async def lock(self, needed: LockNeeded) -> bool:
-        """The request is paid."""
+        """Lock nothing: the request is already paid."""
         return False
 
     async def prepare(self, work: Work) -> None:
-        """The request is paid."""
+        """Do nothing: the request is already paid."""
 
     async def begin(self, work: Work) -> None:
-        """The request is paid."""
+        """Do nothing: the request is already paid."""
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:
-        """The first receipt stays as it is."""
+        """Do nothing: the first receipt stays as it is."""
 
     def release(self) -> None:
-        """Nothing was held."""
+        """Do nothing: no amount was held."""

@@ -22,7 +22,7 @@ class Cost(NamedTuple):
     accepted_usd6: int
 
     def or_higher(self, other: Cost) -> Cost:
-        """The higher of each amount."""
+        """Combine two costs, taking the higher value of each field."""
         return Cost(
             max(self.least_usd6, other.least_usd6),
             max(self.most_usd6, other.most_usd6),

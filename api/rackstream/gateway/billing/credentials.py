@@ -18,7 +18,7 @@ _BEARER: Final = "bearer "
 
 
 def api_key_of(headers: Mapping[str, str]) -> ApiKey | None:
-    """The request's API key. Clients may send one of another service, which is no payment here."""
+    """The request's API key. A key of another service is ignored."""
     given = credential(headers)
     return ApiKey.parse(given) if given.startswith(api_key.PREFIX) else None
 
@@ -32,10 +32,9 @@ async def receipts_reader(
 ) -> tuple[Address, Address | None]:
     """Return the payer and the key whose receipts a request may list. None means all keys.
 
-    An API key is not checked on chain: who has the key has signed the vouchers for its receipts.
-    So its receipts can still be read when it has expired.
-
-    Raises BadApiKey, or Unavailable if a contract account cannot be asked for its signature.
+    An API key is not checked on chain, because its holder signed the vouchers for these receipts.
+    An expired key can therefore still read them. Raises BadApiKey, or Unavailable if a contract
+    account's signature cannot be checked.
     """
     given = credential(headers)
     if given.startswith(receipts_token.PREFIX):
@@ -67,8 +66,8 @@ def _own_signature(token: ReceiptsToken) -> bytes:
 
 
 def credential(headers: Mapping[str, str]) -> str:
-    """The key or token in `x-api-key` or in `Authorization`; empty without one. Anthropic's clients
-    can send both headers, so a value of ours precedes one of another service."""
+    """The key or token in `x-api-key` or in `Authorization`; empty if there is none. Anthropic's
+    clients can send both headers, so a Rackstream key is preferred to another service's."""
     authorization = headers.get("authorization", "")
     is_bearer = authorization[: len(_BEARER)].lower() == _BEARER
     given = headers.get("x-api-key", ""), authorization[len(_BEARER) :].strip() if is_bearer else ""

@@ -24,10 +24,10 @@ _log = structlog.get_logger(__name__)
 _PAUSE_SECONDS: Final = 0.5
 _TIMEOUT_SECONDS: Final = 10.0
 
-# Per transaction. Further entries wait for the next one.
+# The maximum entries per transaction. Further entries wait for the next transaction.
 _MAX_ENTRIES: Final = 512
 
-# After a commit of more than so many entries, the journal pauses in proportion to their number.
+# After a commit with more entries than this, the journal pauses in proportion to their number.
 _BUSY_ENTRIES: Final = 4
 _INTERVAL_SECONDS_AN_ENTRY: Final = 0.006
 _MAX_INTERVAL_SECONDS: Final = 0.04

@@ -9,7 +9,7 @@ from rackstream.service.transactions.gas_cost import GasCost
 
 _COLLECTION_GAS: Final = 83_000
 _VOUCHER_GAS: Final = 16_000
-"""Each voucher's share, besides that of the collection; see `tests/gas/ledger.json`."""
+"""The gas that each voucher adds to a collection; see `tests/gas/ledger.json`."""
 
 USUAL_VOUCHERS: Final = 10
 """The number of vouchers that estimates of a collection's cost assume."""
@@ -21,7 +21,7 @@ _X402_GAS: Final = 244_000
 _COLLECTION_BYTES: Final = 370
 _VOUCHER_BYTES: Final = 93
 _X402_BYTES: Final = 900
-"""Both transactions."""
+"""The size of the two transactions together."""
 
 _COLLECTION_MULTIPLE: Final = 20
 """A collection is usually worth this many times its gas, which is then at most 5 % of it."""
@@ -66,31 +66,31 @@ class MinimumAmounts:
 
     @property
     def voucher_usd6(self) -> int:
-        """The least that a voucher must be worth to be in a collection."""
+        """The minimum value of a voucher in a collection."""
         least = max(1, self.gas_cost.usd6(_VOUCHER_GAS, _VOUCHER_BYTES))
         return least if self.collect_least_usd6 is None else min(least, self.collect_least_usd6)
 
     def collection_usd6(self, vouchers: int) -> int:
-        """The least that is collected with this many vouchers if there is no hurry."""
+        """The minimum value of a routine collection with this many vouchers."""
         if self.collect_least_usd6 is not None:
             return self.collect_least_usd6
         return max(1, _COLLECTION_MULTIPLE * collection_cost_usd6(self.gas_cost, vouchers))
 
     def late_collection_usd6(self, vouchers: int) -> int:
-        """The least that is collected if it would otherwise be late: what the gas costs."""
+        """The minimum value of an urgent collection: the cost of its gas."""
         cost_usd6 = collection_cost_usd6(self.gas_cost, vouchers)
         return min(self.collection_usd6(vouchers), max(1, cost_usd6))
 
     @property
     def x402_usd6(self) -> int:
-        """The least that a request must cost to be paid by x402."""
+        """The minimum cost of a request that can be paid by x402."""
         if self.x402_least_usd6 is not None:
             return self.x402_least_usd6
         return x402_cost_usd6(self.gas_cost)
 
     @property
     def accepted_x402_usd6(self) -> int:
-        """The least x402 payment that is accepted."""
+        """The smallest x402 payment that the gateway accepts."""
         if self.x402_least_usd6 is not None:
             return self.x402_least_usd6
         return self.x402_usd6 // _GAS_TOLERANCE

@@ -12,13 +12,13 @@ from rackstream.gateway.billing.minimum_amounts import (
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_COLLECTIONS: Final = 24
-"""Charges of an hour are usually enough for a collection."""
+"""An hour's charges are usually enough to be worth a collection."""
 
 _DAY_SECONDS: Final = 86_400
 
 
 async def planned_day(collect_seconds: float) -> PlannedDay:
-    """Collections at this interval, but at most one an hour."""
+    """Plan a day of collections at this interval, but at most one an hour."""
     number = max(1, min(_MAX_COLLECTIONS, int(_DAY_SECONDS / collect_seconds)))
     use = planned(number, collection_gas(USUAL_VOUCHERS), collection_bytes(USUAL_VOUCHERS))
     return PlannedDay(f"{number} collections of ten vouchers", [use])

@@ -30,14 +30,13 @@ MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
 _SERVED_SECONDS: Final = 3 * KEPT_SECONDS
-"""Longer than a request can take and then be sent again."""
+"""Exceeds the longest request plus the time in which it can be repeated."""
 
 
 @dataclass(frozen=True, slots=True)
 class RequestName:
-    """Identifies a request that may be sent again: the key that the client chose, which is unique
-    for the payer's key. `receipt_id` follows from it, so that the receipt can be found.
-    """
+    """Identifies a request that may be repeated, by the client's idempotency key and the payer's
+    key. `receipt_id` is derived from them, so that a repeat finds the first receipt."""
 
     payer: Address
     key: Address
@@ -56,9 +55,8 @@ class RecentAnswer:
 
 
 class Claim:
-    """One request's turn: `answer` is set if an earlier request with this name was answered. Always
-    call `release`.
-    """
+    """A request's exclusive right to be served under its name. `answer` is set if an earlier
+    request with this name was answered. Always call `release`."""
 
     def __init__(
         self, answers: RecentAnswers, name: RequestName, request_hash: Digest, turn: _Turn
@@ -111,7 +109,7 @@ class Claim:
             self.keep(bytes(sent), content_type, headers)
 
     def release(self) -> None:
-        """Let the next request with this name go on. Later calls have no effect."""
+        """Let the next request with this name proceed. Later calls have no effect."""
         turn, self._turn = self._turn, None
         if turn is not None:
             self._answers.end(self.name, turn)
@@ -119,14 +117,14 @@ class Claim:
 
 @dataclass(slots=True)
 class _Turn:
-    """The requests with one name; only one is served at a time."""
+    """The requests that share a name. Only one of them is served at a time."""
 
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     requests: int = 0
 
 
 class RecentAnswers:
-    """The answers of KEPT_SECONDS, as many as fit into `max_bytes`."""
+    """A cache of the answers of the last KEPT_SECONDS, limited to `max_bytes`."""
 
     def __init__(
         self, max_bytes: int = _MAX_BYTES, now: Callable[[], float] = time.monotonic
@@ -176,7 +174,7 @@ class RecentAnswers:
         return None if kept is None else kept[1]
 
     def add(self, name: RequestName, answer: RecentAnswer) -> None:
-        """Keep an answer, unless it is larger than all answers together may be."""
+        """Keep an answer, unless it alone exceeds the size of the cache."""
         if len(answer.body) <= self._max_bytes:
             if name in self._answers:
                 self._bytes -= len(self._answers.pop(name)[1].body)

@@ -49,9 +49,7 @@ class RequestPayment(Protocol):
 
     @property
     def promised_usd6(self) -> int:
-        """The voucher's cumulative amount or the x402 payment's; 0 if the gateway signs with an API
-        key.
-        """
+        """The voucher's cumulative amount, or the amount of the x402 payment; 0 for an API key."""
 
     def receipt_id(self) -> bytes:
         """The id of the receipt for this payment."""
@@ -60,9 +58,7 @@ class RequestPayment(Protocol):
         """The payment details that the customer gets with the answer."""
 
     def hold(self, cost: Cost) -> None:
-        """Reserve an amount between the least and the most that the request can cost. Raises
-        PaymentRefused.
-        """
+        """Reserve an amount within the request's range of cost. Raises PaymentRefused."""
 
     async def lock(self, needed: LockNeeded) -> bool:
         """Lock the needed amount on chain, if the customer consents. Returns whether `hold` can be
@@ -72,7 +68,7 @@ class RequestPayment(Protocol):
         """
 
     async def prepare(self, work: Work) -> None:
-        """Do now what cannot wait until the answer is ready. Raises PaymentRefused."""
+        """Do the steps that cannot wait until the answer is ready. Raises PaymentRefused."""
 
     async def begin(self, work: Work) -> None:
         """Complete whatever must happen before output is sent, such as settling. Can be called
@@ -143,9 +139,10 @@ class VoucherTooLow(PaymentRefused):
 
 
 class LockNeeded(PaymentRefused):
-    """The request would leave too much neither collected nor locked. A lock that covers
-    `cover_usd6` until `until`, with a new voucher for `cumulative_usd6`, would be accepted; one
-    that covers less than `min_usd6` would not.
+    """The request would leave too large a debt that is neither collected nor locked.
+
+    The gateway asks for a lock that covers `cover_usd6` until `until`, and a new voucher for
+    `cumulative_usd6`. It rejects a lock that covers less than `min_usd6`.
     """
 
     def __init__(
@@ -163,7 +160,6 @@ class LockNeeded(PaymentRefused):
         self.cumulative_usd6 = cumulative_usd6
 
     def is_met_by(self, cover_usd6: int, until: int) -> bool:
-        """Whether a lock is worth its transaction: it covers the request and lasts as long as one
-        that was requested a moment ago.
-        """
+        """Whether a lock is worth its transaction: it covers the request, and lasts about as long
+        as the gateway asked for."""
         return cover_usd6 >= self.min_usd6 and until >= self.until - LOCK_STEP_SECONDS

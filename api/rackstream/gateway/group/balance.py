@@ -14,12 +14,12 @@ from typing import Final
 from rackstream.store.processes import PAYER_PARTITIONS
 
 HALF_LIFE_SECONDS: Final = 30.0
-"""A request counts half after this time."""
+"""A request's weight halves after this time."""
 
 _MIN_REQUESTS: Final = 1_000
-"""Fewer recent requests, about 23 a second, are not worth moving a partition."""
+"""Below this many recent requests (about 23 a second), moving a partition is not worth it."""
 
-# A process keeps this much above the mean, and at least what chance explains.
+# A process may exceed the mean by this much, or by random variation if that is more.
 _TOLERATED_SHARE: Final = 0.04
 _TOLERATED_DEVIATIONS: Final = 3
 
@@ -32,7 +32,7 @@ class RecentRequests:
         self._aged_at: float | None = None
 
     def report(self, now: float) -> list[int]:
-        """The counts of the payers' partitions, with less weight for older requests."""
+        """The request counts by partition, with less weight for older requests."""
         seconds = 0.0 if self._aged_at is None else now - self._aged_at
         factor, self._aged_at = 0.5 ** (seconds / HALF_LIFE_SECONDS), now
         self.counts = [count * factor for count in self.counts]
@@ -40,7 +40,7 @@ class RecentRequests:
 
 
 class Balance:
-    """The work of the processes that are present. All of them compute it from the same rows."""
+    """The load of the running processes. Each process computes it from the same database rows."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class Balance:
         free: Collection[int],
         reports: Iterable[Sequence[int]],
     ) -> None:
-        """`owned` has the payers' partitions by process. `reports` are of `RecentRequests`."""
+        """`owned` lists each process's payer partitions. `reports` come from `RecentRequests`."""
         requests = Counter[int]()
         for report in reports:
             requests.update(dict(enumerate(report)))
@@ -67,7 +67,7 @@ class Balance:
         if excess < max(self._tolerated, 1):
             return chosen
         for number in self._heaviest_first(movable()):
-            # Many light partitions would move for nothing once the heavy ones have.
+            # Skip very light partitions: moving them would change almost nothing.
             if self._tolerated / 10 <= self._weights[number] <= excess:
                 chosen.add(number)
                 excess -= self._weights[number]

@@ -136,7 +136,7 @@ class Forwarding:
 
 
 def _replaying(body: bytes, receive: Receive) -> Receive:
-    """`receive`, after the body that was read from it."""
+    """Wrap `receive` so that it first returns the body that was already read from it."""
     messages: list[Message] = [{"type": "http.request", "body": body}]
 
     async def replay() -> Message:

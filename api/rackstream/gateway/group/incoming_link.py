@@ -20,7 +20,7 @@ Serve = Callable[[int, Scope, Receive, Send], Awaitable[bool]]
 
 
 class IncomingLink(Link):
-    """Serves the requests of another process. `scope` is that of the request for the link."""
+    """Serves another process's requests. `scope` is from the request that opened the link."""
 
     def __init__(self, scope: Scope, serve: Serve) -> None:
         super().__init__()

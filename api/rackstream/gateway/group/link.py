@@ -19,7 +19,7 @@ PROTOCOL: Final = b"rackstream-peer"
 SECRET_HEADER: Final = b"rackstream-peer"
 
 WINDOW_BYTES: Final = 256 * 1024
-"""A stream waits while this much of it has not been sent on to its client."""
+"""A stream pauses while this many of its bytes have not been relayed to the client."""
 
 PING_SECONDS: Final = 2.0
 
@@ -37,7 +37,7 @@ class Kind(IntEnum):
     REQUEST = 1
     """Head: partition, method, path, query, scheme, client IP, then the headers."""
     DELIVERED = 2
-    """Head: how many more bytes of the response were sent on."""
+    """Head: the number of further response bytes that were relayed to the client."""
     CLIENT_LEFT = 3
 
     # From the owner.

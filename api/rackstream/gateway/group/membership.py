@@ -83,19 +83,19 @@ class Membership:
 
     async def run(self) -> None:
         """Take steps until cancelled. Raises StoreUnavailable."""
-        # While the database was away, everybody was absent.
+        # During a database outage, every process looked absent.
         self._absent_since.clear()
         while True:
             await asyncio.sleep(STEP_SECONDS)
             await self.step()
 
     async def when_leading(self, loop: Callable[[], Awaitable[None]]) -> None:
-        """Run a loop once this process owns LEAD, which it then keeps."""
+        """Run a loop once this process owns LEAD. A process never gives up LEAD."""
         await self._is_leading.wait()
         await loop()
 
     async def step(self) -> None:
-        """Do the numbered steps once. Raises StoreUnavailable."""
+        """Run the steps in the module's docstring once. Raises StoreUnavailable."""
         await self.reports.publish(self.recent.report(asyncio.get_running_loop().time()))
         # A release whose outcome is unknown is repeated before the owners are read.
         await self._release()
@@ -161,8 +161,8 @@ class Membership:
         payers = self.unfinished()
         if payers is None:
             return []
-        # A repeated request would be served again without a charge. Payers can cause a move by
-        # their load, but not by adding a process.
+        # After a move, a repeated request would be served again for free. Payers can provoke a move
+        # with their load, but they cannot add a process.
         if asyncio.get_running_loop().time() > self._joined_at + KEPT_SECONDS:
             payers = {*payers, *self.remembered()}
         idle = self.owned - {LEAD, *map(partition_of, payers)}

@@ -1,4 +1,4 @@
-"""The end of a link at the process that has received the requests from their clients."""
+"""The forwarding end of a link, in the process that received the clients' requests."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class OutgoingLink(Link):
 
     @property
     def is_usable(self) -> bool:
-        """Whether it takes more requests."""
+        """Whether the link accepts more requests."""
         return not self._is_stopping and not self.transport.is_closing()
 
     async def forward(self, partition: int, scope: Scope, body: bytes, send: Send) -> bool:
@@ -105,7 +105,7 @@ class OutgoingLink(Link):
         return kind != Kind.NOT_OWNER
 
     async def _relay(self, number: int, reply: _Reply, send: Send) -> int:
-        """Returns the kind of the last frame."""
+        """Relay a response to its client, and return the kind of the last frame."""
         delivered = 0
         while True:
             while not reply.frames:

@@ -39,7 +39,7 @@ class Peer:
             self._link = await OutgoingLink.open(origin, self._secret)
 
     def close(self) -> None:
-        """Close the link for good. Its requests in progress fail."""
+        """Close the link permanently. Its requests in progress fail."""
         self._is_closed = True
         if self._opening is not None:
             self._opening.cancel()
@@ -48,7 +48,7 @@ class Peer:
 
 
 class Peers:
-    """The other processes. They recognise each other by `secret`, which needs the account's key."""
+    """The other processes. They authenticate with `secret`, derived from the account's key."""
 
     def __init__(self, signer: Signer) -> None:
         signature = signer.sign(keccak256(b"Rackstream gateway: secret of its processes"))
@@ -56,7 +56,7 @@ class Peers:
         self._peers: dict[int, Peer] = {}
 
     def follow(self, urls: Mapping[int, str]) -> Mapping[int, Peer]:
-        """The peers with these ids and URLs. Requests that wait for any other peer fail."""
+        """Replace the peers with these ids and URLs. Requests that wait for a removed peer fail."""
         for process_id in self._peers.keys() - urls.keys():
             self._peers.pop(process_id).close()
         for process_id in urls.keys() - self._peers.keys():

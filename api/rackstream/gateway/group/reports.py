@@ -80,9 +80,9 @@ class Reports:
         return channel
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Another owner needs no notice: it has marked each stored voucher as used."""
+        """Other processes need no notice: they have already marked each stored voucher as used."""
         self.accounts.mark_public(payer, key)
 
     async def refresh_all(self, payers: Collection[Address]) -> None:
-        """Other owners see the collection on chain."""
+        """Other processes see the collection on chain."""
         await self.accounts.refresh_all(payers)

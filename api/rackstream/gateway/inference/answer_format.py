@@ -15,7 +15,7 @@ from rackstream.service.web.problems import status_of
 
 _DONE: Final = b"data: [DONE]\n\n"
 
-# What all events of a stream have in common.
+# The fields that all events of a stream share.
 _HEAD: Final = ("id", "object", "created", "model", "system_fingerprint")
 
 
@@ -25,16 +25,16 @@ class AnswerFormat(Protocol):
     """
 
     def whole(self, body: bytes, usage: Usage) -> bytes:
-        """A whole answer."""
+        """Encode a whole answer."""
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
         """Encode one event of the server, given as an object and as its JSON."""
 
     def end(self, usage: Usage) -> bytes:
-        """The end of a complete stream."""
+        """Encode the end of a complete stream."""
 
     def failure(self, error: BaseException, usage: Usage) -> bytes:
-        """The end of a stream that failed."""
+        """Encode the end of a stream that failed."""
 
 
 class CompletionFormat:

@@ -20,17 +20,16 @@ from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 
 SHORT_ANSWER_TOKENS: Final = 1_024
-"""The least that is served to a request without `max_tokens`."""
+"""A request without `max_tokens` must pay for an answer of at least this length."""
 
 UNKNOWN_CONTEXT_TOKENS: Final = 4_096
 """The longest answer if the model server does not report its context length."""
 
 OFFERED_TOKENS: Final = 16_384
 OFFERED_USD6: Final = 1_000_000
-"""An x402 payment is for the whole amount of the offer, and what is left of it can be withdrawn
-only a day later. An offer for a request without `max_tokens` is therefore for at most this many
-tokens, and at most a dollar, which is the limit of x402's official clients.
-"""
+"""An x402 payment takes the whole amount of the offer, and the unused part can be withdrawn only a
+day later. So the offer for a request without `max_tokens` is limited to OFFERED_TOKENS and to one
+dollar, the limit of x402's official clients."""
 
 
 class AnswerLength(NamedTuple):
@@ -45,7 +44,7 @@ class AnswerLength(NamedTuple):
     def of(
         cls, request: InferenceRequest, default: int | None, context_tokens: int | None
     ) -> AnswerLength:
-        """`default` is the operator's; `context_tokens` is the model's context, None if unknown."""
+        """`default` is the operator's limit. `context_tokens` is the model's context, if known."""
         fixed = default if request.max_tokens is None else request.max_tokens
         if context_tokens is None:
             longest = UNKNOWN_CONTEXT_TOKENS if fixed is None else fixed

@@ -24,10 +24,10 @@ _OUTPUTS: Final = frozenset(
     {"content", "reasoning_content", "reasoning", "refusal", "tool_calls", "function_call"}
 )
 
-# Not written by the model.
+# The model does not write these fields.
 _LABELS: Final = frozenset({"id", "type", "index", "role"})
 
-# Errors of the request. TGI uses 422 for all of them.
+# Statuses that blame the request. TGI uses 422 for all such errors.
 _REQUEST_ERRORS: Final = frozenset({400, 413, 422})
 
 # llama.cpp, and Ollama with it, reports these errors of the request with status 500. Others are
@@ -36,7 +36,7 @@ _MISREPORTED: Final = re.compile(
     r"jinja|chat template|at row \d+, column \d+|input is not supported", re.IGNORECASE
 )
 
-# TGI reports all errors within a stream with status 422. These have another one otherwise.
+# Within a stream, TGI reports every error as 422. Outside one, these have another status.
 _TGI_FAULTS: Final = {
     "Model is overloaded": 429,
     "Request failed during generation": 424,
@@ -121,7 +121,7 @@ def covers_first_answer_only(answer: Mapping[str, Any]) -> bool:
 
 
 def output_texts(choice: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Return the kind and text of each output of the model in a choice."""
+    """Return the kind and text of each model output in a choice."""
     output = choice.get("delta") or choice.get("message") or choice.get("text")
     if isinstance(output, str):
         return [("text", output)]

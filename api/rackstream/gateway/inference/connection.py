@@ -48,7 +48,7 @@ class WhileConnected:
         self._watcher.remove_done_callback(self._cancel)
         if self._watcher is not self._given:
             self._watcher.cancel()
-        # As in `asyncio.timeout`: a cancellation by somebody else passes through.
+        # As in `asyncio.timeout`, a cancellation from elsewhere propagates.
         is_own = self._has_cancelled and task.uncancel() <= self._cancelling
         if not (is_own and kind is asyncio.CancelledError) and not isinstance(error, TimeoutError):
             return

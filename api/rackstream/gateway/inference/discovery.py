@@ -35,9 +35,8 @@ def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:
 def question_of_directory(
     headers: Mapping[str, str], endpoint: Endpoint, models: Iterable[str]
 ) -> bytes:
-    """The body that a request without one gets: an example, or nothing if the request has a payment
-    or a key, which must not pay for an example.
-    """
+    """The body to use for an empty request: an example. It stays empty if the request has a payment
+    or a key, because nobody should pay for an example."""
     if any(name in headers for name in _PAYMENTS):
         return b""
     return to_json(example_request(endpoint, next(iter(models), "any")))

@@ -79,7 +79,7 @@ class ClusterHealth:
     region: str = ""
 
     def is_in(self, regions: Iterable[str]) -> bool:
-        """Whether it is in one of these lower-case regions. `eu` includes `eu-west-1`."""
+        """Whether the cluster is in one of these lower-case regions. `eu` includes `eu-west-1`."""
         return any(f"{self.region.lower()}-".startswith(f"{region}-") for region in regions)
 
 
@@ -201,14 +201,12 @@ class Fleet:
     def choices(
         self, model: str, max_usage: Usage, now: int, regions: Sequence[str] = ()
     ) -> list[Choice]:
-        """Where a request with at most `max_usage` tokens can be served, the best first. With
-        `regions`, only clusters in one of them count.
+        """List the servers for a request of at most `max_usage` tokens, best first. With `regions`,
+        only clusters in those regions count.
 
-        Raises:
-            UnknownModel: The fleet has no quote for the model.
-            NotFound: No cluster in the regions serves the model.
-            UpstreamUnavailable: No quote is valid now, no cluster is live, or all servers are
-                leased.
+        Raises UnknownModel if the fleet has no quote for the model, and NotFound if no cluster in
+        the regions serves it. Raises UpstreamUnavailable if no quote is valid now, no cluster is
+        live, or all servers are leased.
         """
         served_models = self._by_model.get(model)
         if served_models is None:

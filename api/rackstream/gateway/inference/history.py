@@ -60,9 +60,8 @@ def text_of(content: object, place: str, *, is_question: bool = False) -> str:
 
 
 def is_question(before: list[Fields], is_last: bool) -> bool:
-    """Whether a user's message after these is the newest question. Some clients pass on a tool's
-    image in a user's message after its result.
-    """
+    """Whether a user message that follows `before` is the newest question. Some clients send a
+    tool's image in a user message after the tool's result."""
     return is_last and not (before and before[-1].get("role") == "tool")
 
 
@@ -91,9 +90,8 @@ def arranged(given: list[Fields]) -> list[Fields]:
 
 
 def mend(messages: list[Fields]) -> None:
-    """Replace what servers reject in a chat's earlier messages: content other than text, and
-    arguments of tool calls that are no JSON object, for example because they were cut off.
-    """
+    """Replace the parts of earlier messages that servers reject: content other than text, and tool
+    call arguments that are not a JSON object, for example because they were cut off."""
     for number, message in enumerate(messages):
         content, calls = message.get("content"), message.get("tool_calls")
         if isinstance(content, list) and not all(_is_text(part) for part in content):

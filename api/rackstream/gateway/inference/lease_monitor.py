@@ -49,7 +49,7 @@ class LeaseMonitor:
                 _log.warning("the look at leases is delayed", reason=error.message)
 
     async def refresh(self, now: int) -> None:
-        """Raises Unavailable or ChainError; the leases known so far still begin and end."""
+        """Read the leases. If that raises Unavailable or ChainError, known leases still apply."""
         try:
             book = await self._reader.book()
             leased = {lease.cluster_id for lease in book.unsettled()}

@@ -112,22 +112,21 @@ class _Choice:
                 self.counted += self.count(text)
 
     def textless(self, has_tools: bool) -> int:
-        """The most tokens that the model has written besides the text, without a tokenizer."""
+        """An upper bound on the tokens that the model wrote besides text, without a tokenizer."""
         # A call that the token limit cuts before its name is not reported.
         calls = self.calls + (has_tools and self.finish_reason == "length")
         end = self.finish_reason == "stop" and self.bytes > 0
         return calls * TOOL_CALL_TOKENS + self.has_reasoning * _REASONING_TOKENS + end
 
     def so_far(self) -> int:
-        """The tokens, quickly: a good estimate with a tokenizer, otherwise one rounded down. Each
-        piece has at least one token.
-        """
+        """Count the tokens quickly: a close estimate with a tokenizer, otherwise a low one. Each
+        piece has at least one token."""
         if self.count is not None:
             return self.counted
         return max(self.pieces, self.chars // _CHARS_PER_TOKEN)
 
     def total(self) -> int:
-        """The tokens, as exactly as possible."""
+        """Count the tokens as exactly as possible."""
         if self.count is None or all(len(texts) == 1 for texts in self.texts.values()):
             return self.so_far()
         return sum(self.count("".join(texts)) for texts in self.texts.values())
@@ -136,10 +135,10 @@ class _Choice:
 class Meter:
     """Meters one answer, given whole or as the events of a stream.
 
-    `max_usage` is what the payment was held for; the result never exceeds it. `counted_input` is
-    the server's own count of the prompt, if it was asked. `may_have_no_text`: the customer can have
-    asked for tokens without text, so the text does not limit the output. `template_tokens`: what
-    the operator has declared that the server adds to a prompt.
+    The result never exceeds `max_usage`, for which the payment was held. `counted_input` is the
+    server's own count of the prompt, if known. With `may_have_no_text`, the request may produce
+    tokens without text, so the text does not bound the output. `template_tokens` is the size of the
+    server's chat template, as declared by the operator.
     """
 
     __slots__ = (
@@ -225,7 +224,7 @@ class Meter:
         found: list[_Choice] = []
         choices = answer.get("choices")
         shapes = [c for c in choices if isinstance(c, Mapping)] if isinstance(choices, list) else []
-        # vLLM and SGLang end an answer so when they stop, with status 200 and without an error.
+        # When vLLM and SGLang shut down, they end answers this way, with status 200 and no error.
         if any(shape.get("finish_reason") == "abort" for shape in shapes):
             raise UpstreamUnavailable("the model's server aborted the answer")
         for shape in shapes:
@@ -250,9 +249,8 @@ class Meter:
         return choice
 
     def _report(self, usage: Usage, choices: list[_Choice]) -> None:
-        """Set the usage of these choices together. Zero is no count: Ollama's events contain zeros
-        until the last one.
-        """
+        """Set the combined usage of these choices. Zero means unknown: Ollama reports zeros until
+        its last event."""
         first, *others = choices or [self._choice(0)]
         if usage.input:
             self._inputs |= {choice.prompt: 0 for choice in others}

@@ -73,7 +73,7 @@ class ModelInfo:
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
     async def run(self) -> None:
-        """Ask all servers, and again from time to time, until cancelled."""
+        """Query all servers periodically until cancelled."""
         while True:
             self._fleet_changed.clear()
             models, statements = self._fleet.models, self._fleet.statements
@@ -87,7 +87,7 @@ class ModelInfo:
                     task.cancel()
 
     def follow_new_fleet(self) -> None:
-        """Ask the servers that the fleet has now."""
+        """Query the servers again, because the fleet has changed."""
         self._fleet_changed.set()
 
     def report(self, served: ServedModel) -> Report | None:
@@ -106,7 +106,7 @@ class ModelInfo:
         return None if known is None else known.context_tokens or known.trained_tokens
 
     def runs(self, served: ServedModel, *software: Software) -> bool:
-        """Whether the server is known to be one of these."""
+        """Whether the server is known to run one of these programs."""
         known = self._known.get(_key(served))
         return known is not None and known.software in software
 
@@ -129,7 +129,7 @@ class ModelInfo:
             raise UpstreamAnswered(context_error(reason))
 
     async def count_paid_input(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        """Count like `count_input`, but also on servers where counting is work for the GPU."""
+        """Count like `count_input`, but also on servers where counting uses the GPU."""
         if not self.runs(served, Software.OLLAMA):
             return await self.count_input(served, request)
         with suppress(UpstreamUnavailable, TimeoutError):
@@ -212,15 +212,14 @@ class ModelInfo:
                         status, answer = await self._upstreams.ask(served.upstream, "/info")
                         answer = answer if status == 200 else None
             except (UpstreamUnavailable, TimeoutError):
-                # It may come back with other weights.
+                # The server may restart with other weights.
                 answer, pause = None, _RETRY_SECONDS
             self._weights[_key(served)] = ReportedWeights.from_answer(answer)
             await asyncio.sleep(pause)
 
     async def _learn(self, served: ServedModel) -> Report | None:
-        """Ask the server. What it does not report now, because it is restarting or has unloaded
-        the model, stays as it was.
-        """
+        """Query the server. Earlier values are kept if it does not report them now, because it is
+        restarting or has unloaded the model."""
         key, ask = _key(served), partial(self._upstreams.ask, served.upstream)
         try:
             async with asyncio.timeout(_LEARN_SECONDS):
@@ -241,7 +240,7 @@ class ModelInfo:
     ) -> int | None:
         model = {"model": served.upstream_model}
         is_chat = request.endpoint is Endpoint.CHAT
-        # The body that the model gets, so that the template adds the same.
+        # Send the same body as for inference, so that the template adds the same tokens.
         chat = request.for_upstream(served.upstream_model, max_tokens=None, is_counted=True)
         text = None if is_chat else request.prompt.texts[0]
         if software is Software.VLLM:
@@ -258,8 +257,8 @@ class ModelInfo:
                 content = field(await self._post(served, "/apply-template", chat), "prompt")
             if not isinstance(content, str):
                 return None
-            # As for an answer: the first token is added, and the template's special tokens count as
-            # one each.
+            # Count as inference does: add the start token, and count each special token of the
+            # template as one.
             question = to_json(
                 model | {"content": content, "add_special": True, "parse_special": True}
             )
@@ -267,9 +266,8 @@ class ModelInfo:
         return None
 
     async def _post(self, served: ServedModel, path: str, question: bytes) -> object:
-        """None if the server rejects the question. Raises UpstreamUnavailable if it has no such
-        endpoint.
-        """
+        """Return the server's answer, or None if it rejects the question. Raises
+        UpstreamUnavailable if it has no such endpoint."""
         status, answer = await self._upstreams.ask(served.upstream, path, question)
         if status in _NO_ENDPOINT:
             raise UpstreamUnavailable(f"{served.upstream.host} has no {path}")

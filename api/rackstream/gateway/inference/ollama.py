@@ -23,9 +23,8 @@ EMBED_PATH: Final = "/api/embed"
 
 
 def count_question(request: InferenceRequest, model: str) -> tuple[str, bytes] | None:
-    """The path and body of a request whose `prompt_eval_count` is this one's input. None if Ollama
-    would reject the request anyway.
-    """
+    """The path and body of a request whose `prompt_eval_count` is the input size of `request`. None
+    if Ollama would reject the request anyway."""
     fields = request.fields
     question = {"model": model, "stream": False, "truncate": False, "options": {"num_predict": 1}}
     if request.endpoint is Endpoint.COMPLETIONS:

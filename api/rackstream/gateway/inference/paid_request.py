@@ -170,7 +170,7 @@ class PaidInference:
                 begun = await self._begin(request, choices, payment, is_too_late)
             if isinstance(begun, StreamedAnswer):
                 return begun
-            # From here on, a client that disconnects is charged.
+            # From here on, a client is charged even if it disconnects.
             await payment.record(begun.receipt, is_open=False)
         except BaseException:
             if isinstance(begun, StreamedAnswer):
@@ -219,7 +219,7 @@ class PaidInference:
                 f"no server for {request.model!r} could answer; try again later"
             ) from failure
         finally:
-            # Its traceback refers to this call, and so to the request: both are freed at once.
+            # Break the cycle between this frame and the traceback, to free the request at once.
             failure = None
 
     async def _begin_at(
@@ -309,7 +309,7 @@ class PaidInference:
         info, model = self.model_info, served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS and info.runs(served, Software.OLLAMA):
             return ollama.EMBED_PATH, ollama.embed_question(request, model)
-        # These take any limit. Without one, they may shift the context and write past its end.
+        # These servers accept any limit. Without one, they may write past the context's end.
         may_shift = info.runs(served, Software.OLLAMA, Software.LLAMA_CPP)
         limit = length.max_tokens(
             request, tokens, None if may_shift else info.context_tokens(served)

@@ -35,10 +35,10 @@ MAX_OUTPUT_TOKENS: Final = 131_072
 """A higher limit in a request is lowered to this."""
 
 MAX_ANSWERS: Final = 64
-"""Answers to one request: prompts times `n`."""
+"""The maximum answers to one request: prompts times `n`."""
 
 MAX_MESSAGES: Final = 4_096
-"""Messages of a chat, or texts to embed."""
+"""The maximum messages in a chat, or texts to embed."""
 
 _MAX_LOGPROBS: Final = 20
 
@@ -61,7 +61,7 @@ _PROMPTS: Final = {
     Endpoint.EMBEDDINGS: "input",
 }
 
-# Forwarded; the model may read them besides the prompt.
+# These fields are forwarded, and the model may read them besides the prompt.
 _MODEL_INPUT: Final = frozenset(
     {
         "tools", "tool_choice", "functions", "function_call", "response_format", "suffix",
@@ -71,7 +71,7 @@ _MODEL_INPUT: Final = frozenset(
     }
 )  # fmt: skip
 
-# Forwarded; they select among what the model could write anyway.
+# These fields are forwarded. They only affect which tokens the model chooses.
 _SAMPLING: Final = frozenset(
     {
         "temperature", "top_p", "top_k", "min_p", "stop", "seed", "presence_penalty",
@@ -82,7 +82,7 @@ _SAMPLING: Final = frozenset(
     }
 )  # fmt: skip
 
-# With them, a model can be made to write tokens that have no text, such as the end of the sequence.
+# These fields can make a model write tokens without text, such as the end of the sequence.
 _TEXTLESS: Final = ("logit_bias", "ignore_eos")
 
 _EMBEDDING: Final = frozenset({"dimensions", "encoding_format"})
@@ -95,9 +95,8 @@ _UNPRICED: Final = frozenset(
         "use_beam_search", "echo", "prompt_logprobs",
     }
 )  # fmt: skip
-"""Ask for input or output that has no price, or that the server does not count. The answer without
-it would not be what the customer wants, so the request is rejected.
-"""
+"""Fields that ask for input or output that has no price, or that the server does not count.
+Ignoring them would change the answer, so the request is rejected."""
 
 _EMPTY: Final[tuple[object, ...]] = (None, [], {}, {"type": "text"})
 
@@ -225,7 +224,7 @@ class InferenceRequest:
 
     @property
     def may_have_no_text(self) -> bool:
-        """Whether the customer can have asked for tokens without text."""
+        """Whether the request may produce tokens without text."""
         return any(map(self.fields.get, _TEXTLESS))
 
     def answer_format(self, receipt_id: bytes, now: int) -> AnswerFormat:

@@ -35,10 +35,9 @@ class Slots:
         self.waiting = 0
 
     async def take(self, servers: Sequence[Upstream], payer: Address) -> Upstream:
-        """Take a slot of the first server that has one, or else wait for any. `release` it later.
+        """Take a slot of the first server that has one, or wait for any. Call `release` afterwards.
 
-        Raises:
-            UpstreamUnavailable: The queue is full, or no slot became free in time.
+        Raises UpstreamUnavailable if the queue is full, or if no slot becomes free in time.
         """
         for server in servers:
             if server.has_room:
@@ -67,9 +66,8 @@ class Slots:
         self._hand_out(server)
 
     def share(self, server: Upstream, elsewhere: int, processes: int) -> None:
-        """Note that other processes use `elsewhere` slots. This one may use the rest, and always
-        its even share, rounded up. What exceeds the slots for a while waits in the server.
-        """
+        """Record that other processes use `elsewhere` slots. This process may use the rest, and at
+        least its equal share, rounded up. Any excess requests queue in the server."""
         server.elsewhere = elsewhere
         server.ceded = min(elsewhere, server.slots * (processes - 1) // processes)
         self._hand_out(server)

@@ -72,7 +72,7 @@ class StreamedAnswer:
         """The bytes for the client. Each piece is recorded before it is yielded."""
 
     def follows(self, sent: bytes) -> None:
-        """Note what the customer has received before the first piece, for the receipt's hash."""
+        """Record the bytes that the customer received before the stream, for the receipt's hash."""
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:
@@ -150,7 +150,7 @@ class StreamedAnswer:
                     await self._taken.wait()
             return False
         finally:
-            # Runs after this task is done, so that `_pieces` sees that.
+            # The callback runs after this task is done, so `_pieces` sees it as done.
             asyncio.get_running_loop().call_soon(self._arrived.set)
 
     async def _record(self, usage: Usage, *, is_open: bool) -> None:
@@ -177,7 +177,7 @@ class StreamedAnswer:
         """Close the upstream connection, charge what was sent, and free the rest of the payment."""
         try:
             await self.pieces.aclose()
-            # First, because the server may need the slot to count.
+            # Close the answer first, because the server may need the slot to count the prompt.
             self._answer.close()
             if self._meter.has_begun:
                 try:
@@ -198,7 +198,7 @@ class StreamedAnswer:
 def charged(
     receipt: Receipt, usage: Usage, cached_price: int | None, answer_hash: Digest, now: int
 ) -> Receipt:
-    """An uncharged receipt with this usage and its charge."""
+    """Return a copy of an uncharged receipt with this usage and its charge."""
     price = receipt.price
     if cached_price is not None:
         price = price.with_cached_down(usage.input, usage.cached, cached_price)

@@ -123,9 +123,7 @@ class Upstream:
         self.unavailable_until = now + pause
 
     def refused(self, status: int, now: float) -> None:
-        """Record an answer that is no success. A busy server is avoided briefly, but not longer
-        each time.
-        """
+        """Record an error response. A busy server is avoided briefly, without growing backoff."""
         if status in _BUSY:
             self.unavailable_until = max(self.unavailable_until, now + _MIN_RETRY_SECONDS)
         elif status != _NO_MODEL and now >= self.unavailable_until:
@@ -402,7 +400,7 @@ async def _while_active(upstream: Upstream, seconds: float) -> AsyncIterator[Non
 
 
 async def _beginning(response: Response) -> bytes:
-    """The body, if it is not too long."""
+    """Read the start of the response's body, up to about _MAX_REFUSAL_BYTES."""
     body = bytearray()
     while len(body) < _MAX_REFUSAL_BYTES:
         part = await response.read()

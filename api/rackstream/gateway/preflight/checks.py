@@ -51,7 +51,7 @@ _PREFIX: Final = "RACKSTREAM_GATEWAY_"
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The gateway to check."""
+    """The settings and contracts of the gateway to check."""
 
     settings: GatewaySettings
     account: Address
@@ -114,7 +114,7 @@ async def _on_chain(plan: Plan, client: ChainClient) -> AsyncIterator[Finding]:
 
 
 async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
-    """Show from which amounts payments are worth their gas."""
+    """Show the smallest payments that are worth their gas."""
     if settings.coin_price_usd == 0:
         return good(
             "gas",

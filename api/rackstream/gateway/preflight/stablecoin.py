@@ -19,7 +19,7 @@ _UNSUPPORTED: Final = (ContractReverted, UndecodableAnswer)
 
 
 class Dollars:
-    """The checks for one gateway's account."""
+    """Checks the stablecoin for one gateway's account."""
 
     def __init__(self, client: ChainClient, deployment: Deployment, account: Address) -> None:
         self._client = client
@@ -63,7 +63,7 @@ class Dollars:
 
     async def _takes_authorizations(self) -> bool:
         try:
-            # Its signing domain.
+            # Read the stablecoin's signing domain.
             await self._coin.name()
             await self._coin.version()
         except _UNSUPPORTED:

@@ -69,7 +69,7 @@ class Accounts:
         # Limited separately, so that unknown payers do not delay known ones.
         self._new_payer_reads = asyncio.Semaphore(_MAX_CONCURRENT_NEW_PAYERS)
         self._new_payers_waiting = 0
-        # A block that was read, the newest one's hash, and the events around them.
+        # A block that was read, the hash of the newest block, and the recent events.
         self._anchor: Block | None = None
         self._last_hash = b""
         self._events: dict[Log, DecodedEvent] = {}
@@ -109,7 +109,7 @@ class Accounts:
             raise ChainUnavailable(self.client.node.url, "payers' balances may be out of date")
 
     async def depth(self) -> int:
-        """The blocks after a lock's block until it counts."""
+        """The number of blocks that must follow a lock's block before the lock counts."""
         return await depth_of(self.client, self.confirmations)
 
     async def _open(self, payer: Address, key: Address) -> Channel:
@@ -214,9 +214,7 @@ class Accounts:
             await asyncio.sleep(poll_seconds)
 
     async def follow(self) -> None:
-        """Refresh the payers that the blocks since the last call concern. Raises Unavailable,
-        ChainError.
-        """
+        """Refresh the payers affected by new blocks. Raises Unavailable or ChainError."""
         try:
             block = await self.client.block()
         except ChainStuck:
@@ -259,7 +257,7 @@ class Accounts:
         self._channels = {at: one for at, one in self._channels.items() if at[0] in self._payers}
 
     def large_debts(self, now: int) -> dict[Address, dict[Address, int]]:
-        """The debts of those who owe more than half of their credit, by payer and key."""
+        """The debts of payers who owe more than half of their credit, by payer and key."""
         debts = {
             payer.address: {channel.key: channel.owed_usd6(now) for channel in payer.channels}
             for payer in self._payers.values()

@@ -57,12 +57,12 @@ _CANDIDATES: Final = 2_000
 # Interval for checking a batch in progress and the payers' debts.
 _POLL_SECONDS: Final = 0.5
 
-# Before a channel that could not pay is tried again. It must be shorter than the time for which a
-# session key stays valid after a request.
+# The delay before a channel that could not pay is tried again. It must be shorter than the time for
+# which a session key stays valid after a request.
 _RETRY_SECONDS: Final = 300.0
 
-# For charges that may soon not be collectable. A stream may end only five minutes before its key
-# expires.
+# The interval for finding charges that may soon be uncollectable. A stream may end only five
+# minutes before its key expires.
 _RISK_CHECK_SECONDS: Final = 60.0
 
 _MAX_CONCURRENT_READS: Final = 16
@@ -86,7 +86,7 @@ class Bill:
         """Encode for the contract's `collect`."""
         parts = [(places[work], amount) for work, amount in self.parts]
         if len(parts) == 1 and self.voucher.cumulative_usd6 == self.collected_usd6 + self.due_usd6:
-            # All that the voucher promises: the shorter and cheaper encoding.
+            # If the voucher's whole amount is due, use the shorter and cheaper encoding.
             return pack_voucher(self.voucher, parts[0][0])
         return pack_voucher(self.voucher, Split(self.collected_usd6, parts))
 
@@ -186,7 +186,7 @@ class Collector:
         return owed * 2 > self.credit_usd6 and owed >= least
 
     def _delayed(self) -> set[tuple[Address, Address]]:
-        """The channels that could not pay, until they are tried again."""
+        """The channels that could not pay and are not yet due for another try."""
         now = asyncio.get_running_loop().time()
         return {one for one, at in self._retry_at.items() if at > now}
 
@@ -294,7 +294,7 @@ class Collector:
         return {one: its for one, its in owing.items() if _due_usd6(its) >= least}
 
     def _least_usd6(self, vouchers: int, is_urgent: bool) -> int:
-        """The least amount that is worth collecting with this many vouchers."""
+        """The smallest amount that is worth collecting with this many vouchers."""
         if is_urgent:
             return self.minimum_amounts.late_collection_usd6(vouchers)
         return self.minimum_amounts.collection_usd6(vouchers)
@@ -302,9 +302,9 @@ class Collector:
     def _is_urgent(
         self, channels: Mapping[tuple[Address, Address], object], leaves: Sequence[Leaf]
     ) -> bool:
-        """Whether these channels' charges should be collected if they only cover the gas."""
+        """Whether to collect these channels' charges even if they only cover the gas."""
         if self._is_credit_half_used():
-            # Its further requests would be rejected.
+            # Otherwise the payer's further requests would be rejected.
             return True
         now = self.clock.now()
         oldest = min(
@@ -330,7 +330,7 @@ class Collector:
         try:
             await map_concurrently(check, owing, _MAX_CONCURRENT_READS)
         except Unavailable as error:
-            # A node that limits requests may never allow a whole check. Collecting needs fewer.
+            # A rate-limited node may never allow a complete check. Collecting needs fewer requests.
             _log.warning("not all channels checked for risk", reason=error.message)
         self._at_risk = frozenset(at_risk)
         self._risk_check_at = loop.time() + _RISK_CHECK_SECONDS

@@ -48,7 +48,7 @@ WITHDRAWAL_WINDOW_SECONDS: Final = 86_400
 _MAX_USED: Final = 4_096
 
 _ROOM_SHARE: Final = 4
-"""A request without `max_tokens` holds at most this part of what its payer can still pay."""
+"""A request without `max_tokens` holds at most 1/_ROOM_SHARE of what its payer can still pay."""
 
 
 class LockState(StrEnum):
@@ -83,23 +83,23 @@ class Payer:
     channels: list[Channel] = field(default_factory=list)
 
     def free_usd6(self, now: int) -> int:
-        """The part of its balance that is neither spent nor held."""
+        """The part of the payer's balance that is neither spent nor held."""
         balance = self.balance_usd6 + sum(channel.uncounted_usd6(now) for channel in self.channels)
         return min(balance - self.leaving_usd6(now), self.credit_usd6) - self.uncovered_usd6(now)
 
     def leaving_usd6(self, now: int) -> int:
-        """The amount of its withdrawal request, which lapses without an event."""
+        """The amount of the payer's withdrawal request. A request lapses without an event."""
         return 0 if now >= self.withdrawable_at + WITHDRAWAL_WINDOW_SECONDS else self.requested_usd6
 
     def unspent_usd6(self) -> int:
-        """Its balance and its locks here, less the charges that are not collected yet."""
+        """The payer's balance and locks at this gateway, less the uncollected charges."""
         return self.balance_usd6 + sum(
             channel.locked_usd6 - max(0, channel.spent_usd6 - channel.collected_usd6)
             for channel in self.channels
         )
 
     def uncovered_usd6(self, now: int) -> int:
-        """Spent or held amounts that only its free balance can pay."""
+        """Spent or held amounts that no lock covers."""
         return sum(channel.uncovered_usd6(now) for channel in self.channels)
 
     def update(self, account: views.PayerAccount) -> None:
@@ -199,7 +199,7 @@ class Channel:
         return max(self.spent_usd6 + self.held_usd6 + max_usd6, self.promised_usd6 + 1)
 
     def uncovered_usd6(self, now: int) -> int:
-        """Spent or held amounts that only the payer's free balance can pay."""
+        """Spent or held amounts that no lock covers."""
         return max(
             0, self.spent_usd6 + self.held_usd6 - self.collected_usd6 - self._counted_lock_usd6(now)
         )
@@ -259,8 +259,8 @@ class Channel:
         trusted = self.payer.lock_above_usd6
         if total - self.collected_usd6 - self._counted_lock_usd6(now) <= trusted:
             return
-        # Each lock costs a transaction, so it also covers the waiting requests, and as much again
-        # as is trusted without a lock.
+        # Each lock costs a transaction, so it also covers the waiting requests, plus the amount
+        # that a channel may owe without a lock.
         ahead = max(0, min(self.waiting_usd6 + trusted, self.room_usd6(now) - max_usd6))
         cover_usd6 = max(total + ahead, self.collected_usd6 + self.locked_usd6)
         # Rounded, so that concurrent requests name the same time.
@@ -279,7 +279,7 @@ class Channel:
         return self.collected_usd6 + self.locked_usd6 >= cover_usd6 and self.locked_until >= until
 
     def is_lock_confirmed(self, cover_usd6: int, until: int) -> bool:
-        """The same, with enough confirmations."""
+        """Whether that much is collected or locked, with enough confirmations."""
         return (
             self.collected_usd6 + self.confirmed_usd6 >= cover_usd6
             and self.confirmed_until >= until
@@ -343,7 +343,7 @@ class Channel:
         return max_usd6 <= replace(self, payer=payer).room_usd6(now)
 
     def shortage(self, max_usd6: int, now: int) -> str:
-        """Why there is no room for a request that costs at most `max_usd6`, and what helps."""
+        """Explain why a request that costs up to `max_usd6` cannot be paid, and what to do."""
         payer, left = self.payer, max(0, self.limit_usd6 - self.spent_usd6)
         unspent, leaving = max(0, payer.unspent_usd6()), payer.leaving_usd6(now)
         if max_usd6 > left:

@@ -131,14 +131,14 @@ class ChannelLocks:
             if mined is not None and mined.succeeded:
                 newest = (await self.client.block()).number
                 if newest - mined.block_number > await self.accounts.depth():
-                    # It was made, and has since been collected or has expired.
+                    # The lock was made, and has since been collected or has expired.
                     self._finish(lock)
                 # Otherwise the channel was read from a node that does not have the block yet.
                 return
         try:
             await self._require_lockable(lock)
         except PaymentRefused as refusal:
-            # It was valid when it was queued.
+            # The lock was valid when it was queued.
             _log.warning("lock rejected", payer=lock.payer, reason=refusal.message)
             self._finish(lock)
             return

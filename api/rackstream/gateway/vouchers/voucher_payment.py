@@ -90,7 +90,7 @@ class VoucherPayment:
         return True
 
     async def prepare(self, work: Work) -> None:
-        """A charge can wait: the session key and the lock outlast every answer."""
+        """Do nothing: the session key and the lock outlast every answer."""
 
     async def begin(self, work: Work) -> None:
         """A channel payment needs no settlement."""

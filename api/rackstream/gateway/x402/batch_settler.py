@@ -54,7 +54,7 @@ own gas.
 
 NOT_MOVED: Final = "transaction_failed"
 CANCELLED: Final = "authorization_cancelled"
-"""Reasons of failures that the payer can cause and the gateway pays for."""
+"""Reasons for failures that a payer can cause, at the cost of the gateway's gas."""
 
 # Interval for checking a batch in progress.
 _POLL_SECONDS: Final = 0.2
@@ -65,8 +65,6 @@ _IDLE_SECONDS: Final = 5.0
 
 @dataclass(frozen=True, slots=True)
 class _Outcome:
-    """The outcome of a payment."""
-
     state: PaymentState
     tx_hash: Digest | None = None
     reason: str | None = None
@@ -98,7 +96,7 @@ class BatchSettler:
         self._included: dict[int, dict[Authorization, _Outcome]] = {}
 
     def wake(self) -> None:
-        """End a pause, because there may be something to do."""
+        """Wake the loop, because there may be new work."""
         self._wake.set()
 
     async def outcome(self, authorization: Authorization, seconds: float) -> AcceptedPayment:
@@ -284,9 +282,8 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Whether a batch has ended without a transaction of its own; its outcomes are then
-        recorded.
-        """
+        """Whether a batch has ended although none of its transactions was mined. If so, record
+        it."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):

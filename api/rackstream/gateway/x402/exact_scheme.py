@@ -159,7 +159,7 @@ class ExactScheme:
         await self._require_affordable_gas()
 
     async def _require_affordable_gas(self) -> None:
-        """Otherwise the payment would wait, and be settled long after its request has failed."""
+        """Reject payments while gas costs too much: they would settle after the request failed."""
         fee, limit = (await self.client.block()).base_fee, self.batch_settler.sender.max_fee_per_gas
         if fee > limit:
             raise PaymentRefused(
@@ -455,7 +455,7 @@ class ExactScheme:
         )
 
     async def response(self, known: AcceptedPayment) -> PaymentResponse:
-        """The same, with the pending transaction if one was sent."""
+        """Like `response_for`, but with the pending transaction if one was sent."""
         return self.response_for(
             replace(known, tx_hash=await self.batch_settler.transaction_of(known))
         )

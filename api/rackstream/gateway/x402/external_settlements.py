@@ -30,7 +30,7 @@ from rackstream.types import Digest
 PENDING: Final = "settlement_pending"
 
 MAX_AGE: Final = Span(20_000, 10_000)
-"""Older settlements are not searched for."""
+"""The search for settlements goes back no further than this."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)

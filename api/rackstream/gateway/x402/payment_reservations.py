@@ -56,8 +56,8 @@ class PaymentReservations:
     async def reserve(
         self, taken: AcceptedPayment, balance_usd6: int, paid: Collection[Authorization]
     ) -> None:
-        """Reserve a payment for one request. `balance_usd6` is the payer's and no longer includes
-        `paid`.
+        """Reserve a payment for one request. `balance_usd6` is the payer's balance after the
+        payments in `paid`.
 
         Raises PaymentRefused if the payment was used before, or if the balance does not cover it.
         """
@@ -79,7 +79,7 @@ class PaymentReservations:
             try:
                 is_new = await self._store.accept(taken)
             except BaseException:
-                # No request has it, and it may be stored or not; `flush` finds out.
+                # No request holds the payment, and it may or may not be stored. `flush` finds out.
                 if (authorization.payer, authorization.nonce) not in self._reserved:
                     self._released[authorization] = False
                 raise

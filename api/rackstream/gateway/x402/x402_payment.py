@@ -78,7 +78,7 @@ class X402Payment:
         return self._payment.authorization.value
 
     def hold(self, cost: Cost) -> None:
-        """The amount was checked when the payment was accepted."""
+        """Do nothing: the amount was checked when the payment was accepted."""
 
     async def lock(self, needed: LockNeeded) -> bool:
         """An x402 payment needs no lock."""

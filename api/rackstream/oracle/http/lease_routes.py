@@ -1,4 +1,4 @@
-"""The endpoint for keepers and lessees."""
+"""The endpoint for lease statements, which keepers and lessees use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Endpoints for challenges, the proofs of chips, and the GPUs that lack one."""
+"""Endpoints for challenges, for chips' proofs, and for the GPUs without a proof."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _PDI: Final = "^[0-9A-F]{16}$"
 
 
 class Challenge(Model):
-    """A reporter's part of an hour's nonces."""
+    """A reporter's contribution to an hour's nonces."""
 
     epoch: int
     reporter: Account
@@ -217,7 +217,7 @@ async def get_chips(
     responses=problems(404, 422, 503),
 )
 async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) -> HeldChip:
-    """404 if the chip is free."""
+    """Returns 404 if no cluster holds the chip."""
     for chip in (await get_chips(request, [pdi])).chips:
         return chip
     raise NotFound(f"no cluster holds the chip {pdi}", value=pdi)
@@ -233,7 +233,7 @@ async def get_chip(request: Request, pdi: Annotated[str, Path(pattern=_PDI)]) ->
 async def get_proof(
     request: Request, proof_id: Annotated[str, Path(alias="id", max_length=66)]
 ) -> Response:
-    """Its id is the digest that the agent signed."""
+    """A proof's id is the digest that the agent signed."""
     for body in await reporter_of(request).proofs.bodies([parse_digest(proof_id, "id")]):
         return Response(body, media_type="application/json")
     raise NotFound(f"this reporter has no proof {proof_id}", value=proof_id)
@@ -249,8 +249,8 @@ async def get_proof(
 async def get_proof_ids(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """32 bytes each: the proofs of the hour, and the claims of contested chips. Empty for an
-    unknown root."""
+    """Returns the ids, 32 bytes each, of the hour's proofs and of the claims to contested chips.
+    The response is empty for an unknown root."""
     found = await reporter_of(request).closed_shards.part(
         "proof_ids", ClusterId(cluster_id), Epoch(epoch), shard, parse_digest(root, "root")
     )

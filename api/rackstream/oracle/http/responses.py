@@ -30,7 +30,7 @@ _GPUS_PER_SPREAD_MS: Final = 4
 
 
 def receipt(accepted: Accepted) -> dict[str, object]:
-    """The fields of `schemas.BatchReceipt`; a model would cost a tenth of a batch's time."""
+    """The fields of `schemas.BatchReceipt`. A Pydantic model would make each batch 10 % slower."""
     batch = accepted.batch
     return {
         "batchId": to_hex(accepted.id),

@@ -1,4 +1,4 @@
-"""The endpoints that take samples. A reporter and its ingestion workers both serve them."""
+"""The endpoints that accept samples. A reporter and its ingestion workers both serve them."""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ async def get_shard_roots(
 async def get_batch_roots(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """The roots of their samples, 32 bytes each."""
+    """Returns the sample root of each batch, 32 bytes each."""
     return Response(await _batch_roots(request, epoch, cluster_id, shard, root), media_type=_BINARY)
 
 
@@ -89,8 +89,8 @@ async def get_shard_batches(
 async def post_wanted_batches(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath
 ) -> Response:
-    """The request has the roots of their samples, 32 bytes each, at most 5,000. The answer has the
-    batches, one a line. It ends after 32 MiB: ask again for the rest."""
+    """The request lists the sample roots of at most 5,000 batches, 32 bytes each. The response has
+    one batch per line. It ends after 32 MiB: ask again for the rest."""
     roots = await read_body(request, 32 * MAX_BATCHES_ASKED)
     if len(roots) % 32:
         raise Malformed("body", roots, "roots of 32 bytes each")
@@ -108,7 +108,7 @@ async def post_wanted_batches(
 async def get_declarations(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath
 ) -> Response:
-    """The first such batch of each of the shard's agents, one a line."""
+    """Returns each agent's first batch that declares the epoch complete, one per line."""
     _, end_ms = epoch_window_ms(Epoch(epoch))
     packed = await reporter_of(request).batches.declarations(ClusterId(cluster_id), shard, end_ms)
     return Response(json_lines(packed), media_type=JSON_LINES)

@@ -14,7 +14,7 @@ reject the agents' samples as being in the future.
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """`failures` are the problems that prevent the reporter from working, by check."""
+    """`failures` maps each failed check to the problem that prevents the reporter from working."""
 
     failures: Mapping[str, str]
     is_registered: bool = False

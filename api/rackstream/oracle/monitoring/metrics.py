@@ -8,7 +8,7 @@ from prometheus_client import Gauge
 
 from rackstream.service.metrics import SendingMetrics
 
-# A reporter waits up to 120 s for agents, then come rounds of 60 s; after 3 hours meters are stale.
+# The buckets follow the wait for agents (120 s), the rounds (60 s) and the alert (3 hours).
 _EPOCH_SECONDS = (10, 30, 60, 120, 150, 180, 240, 300, 600, 1_800, 3_600, 10_800, 86_400)
 
 
@@ -149,7 +149,7 @@ class Metrics(SendingMetrics):
         self._disagreements.labels(peer, reason).inc()
 
     def peer_rules(self, agree: Mapping[str, bool]) -> None:
-        """Set the values by peer, and remove peers that are no longer reporters."""
+        """Set whether each peer's rules agree, and remove peers that are no longer reporters."""
         _replace(self._peer_rules, agree)
 
     def not_agreed(self) -> None:
@@ -166,9 +166,8 @@ class Metrics(SendingMetrics):
     def waiting(
         self, epochs: Mapping[int, int], held: Mapping[int, int], overdue: Mapping[int, int]
     ) -> None:
-        """Set the values by cluster, and remove clusters without pending epochs. `overdue` excludes
-        disputed ones.
-        """
+        """Set each cluster's pending epochs, and remove clusters without any. `overdue` excludes
+        disputed epochs."""
         _replace(self._waiting, epochs)
         _replace(self._held, held)
         _replace(self._overdue, overdue)

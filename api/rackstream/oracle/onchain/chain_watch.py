@@ -17,7 +17,7 @@ from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster
 from rackstream.types import Address, ClusterId, Epoch
 
-# Specifications in force never change. Room for a thousand clusters and the epochs of a day.
+# A specification in force never changes. The cache holds a day's epochs of 1,000 clusters.
 _MAX_SPECS: Final = 24_000
 
 _Value = TypeVar("_Value")

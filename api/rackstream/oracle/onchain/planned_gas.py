@@ -8,21 +8,21 @@ from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 REPORTS: Final = 24
-"""A day's, if this reporter has to send all of them."""
+"""The reports per day, if this reporter has to send all of them."""
 
 # `report_1`, `report_100` and `finalize_1` in tests/gas/ledger.json.
 _REPORT_GAS: Final = 94_400
 _CLUSTER_GAS: Final = 8_900
 _FINALIZE_GAS: Final = 47_500
 
-# Signed transactions: with five signatures, and a word for each further cluster.
+# Sizes of signed transactions with five signatures. Each further cluster adds a word.
 _REPORT_BYTES: Final = 850
 _CLUSTER_BYTES: Final = 32
 _FINALIZE_BYTES: Final = 180
 
 
 async def planned_day(oracle: MetricsOracle, registry: ClusterRegistry) -> PlannedDay:
-    """Every hour's report and, if figures can be disputed, each cluster's finalisation."""
+    """Plan a report every hour and, if figures can be disputed, each cluster's finalisation."""
     clusters = max(await registry.cluster_count(), 1)
     uses = [
         planned(

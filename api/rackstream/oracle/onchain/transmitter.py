@@ -58,7 +58,7 @@ class Transmitter:
             self._wake.set()
 
     async def enqueue(self, report: AgreedReport) -> None:
-        """Send a stored report. If it was settled before, a reorganisation removed it."""
+        """Queue a stored report. If it was settled before, a reorganisation has removed it."""
         await self.store.reopen(report.reporter_set_id, report.root)
         self._wake.set()
 
@@ -104,7 +104,7 @@ class Transmitter:
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.store.signed_with(account, nonce - 1):
             return False
-        # People may use the account too, so an unknown nonce is no proof.
+        # People may use the account too, so an unknown nonce does not prove that data was lost.
         others = 0
         async for event in self._oracle.newest_first(["ReportPosted"], from_block=first_block):
             if event.fields["transmitter"] == account:
@@ -137,7 +137,7 @@ class Transmitter:
         return True
 
     async def _is_due(self, report: AgreedReport) -> bool:
-        """Whether the chain expects the report now. Any other would have no effect."""
+        """Whether the chain expects the report now. Sending it otherwise would have no effect."""
         epochs = (await self.watch.refresh()).next_epochs
         if all(epochs.get(ClusterId(word >> 160)) != report.epoch for word in report.figures):
             return False

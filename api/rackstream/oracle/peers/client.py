@@ -36,7 +36,7 @@ from rackstream.types import (
 MAX_ANSWER_BYTES: Final = 64 * 1024 * 1024
 
 MAX_CLUSTERS_ASKED: Final = 256
-"""Clusters in one request for batch ids. Keeps the URL below the 8 KiB that proxies accept."""
+"""The maximum clusters in a request for batch ids. It keeps the URL below proxies' 8 KiB limit."""
 
 MAX_BATCHES_ASKED: Final = 5_000
 MAX_LINES_BYTES: Final = 32 * 1024 * 1024
@@ -130,7 +130,7 @@ class Peer:
         return _lines(await self._get(path, limit=MAX_LINES_BYTES))
 
     async def manifest_page(self, cluster_id: ClusterId, root: Digest, page: int) -> bytes:
-        """A page of the manifest of a GPU set; from an earlier release, all of it."""
+        """A page of a GPU set's manifest. A peer of an earlier release sends the whole manifest."""
         parameters = {"root": to_hex(root), "page": str(page)}
         return await self._get(f"/v1/clusters/{cluster_id}/gpus", parameters)
 
@@ -214,7 +214,7 @@ class Peer:
         accepted: Collection[int] = (httpx.codes.OK,),
         body: bytes | None = None,
     ) -> bytes:
-        """The answer to a query. One with a `body` is sent as POST."""
+        """Send a GET request, or a POST if there is a `body`, and return the response."""
         try:
             async with self._client.stream(
                 "GET" if body is None else "POST", self.url + path, params=parameters, content=body
@@ -239,7 +239,7 @@ def _shard_path(cluster_id: ClusterId, epoch: Epoch, shard: int) -> str:
 
 
 def _lines(answer: bytes) -> list[bytes]:
-    """The first lines of an answer. An honest peer sends no more."""
+    """Split a response into lines, up to the most that an honest peer sends."""
     return answer.split(b"\n", _MAX_LINES)[:-1]
 
 

@@ -41,7 +41,7 @@ from rackstream.errors import Incoherent, Oversized
 from rackstream.types import UINT32_MAX, UINT256_MAX, Address, ClusterId, Digest, Epoch, Signature
 
 MAX_PROPOSAL_BYTES: Final = 32 * 1024 * 1024
-"""Half a million batch ids."""
+"""Enough for half a million batch ids."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ _ALL: Final = Selection(b"", received_before_ms=2**62)
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Admissions:
-    """All methods raise UnknownCluster or Unavailable."""
+    """Decides which GPUs count. All methods raise UnknownCluster or Unavailable."""
 
     watch: ChainWatch
     history: ChipHistory
@@ -46,7 +46,7 @@ class Admissions:
         return required_family(spec.gpu_model, self.schedule, epoch) is not None
 
     async def fingerprints(self, cluster_id: ClusterId, epoch: Epoch) -> Callable[[int], list[int]]:
-        """Map each shard to numbers that change if its admission may have."""
+        """Return a fingerprint for each shard, which changes whenever its admission may change."""
         if not await self.are_needed(cluster_id, epoch):
             return lambda _: []
         proofs, claims, manifests = await self.store.counts(cluster_id, epoch)
@@ -63,7 +63,7 @@ class Admissions:
         shard: int,
         selection: Selection | None = None,
     ) -> Admission | None:
-        """The admission by the selected proofs, or by all. None if every GPU counts."""
+        """A shard's admission, from the selected proofs or from all. None if every GPU counts."""
         if not await self.are_needed(cluster_id, epoch):
             return None
         selection = selection or _ALL
@@ -89,7 +89,7 @@ class Admissions:
         return found
 
     async def holders(self, pdis: Collection[str], epoch: Epoch) -> list[Claim]:
-        """The oldest standing claim of each of these chips that has one, ascending by PDI."""
+        """The oldest valid claim to each of these chips that is claimed, sorted by PDI."""
         by_chip: dict[str, list[Claim]] = {}
         for claim in await self.store.claims(pdis, epoch, _ALL.received_before_ms):
             by_chip.setdefault(claim.pdi, []).append(claim)

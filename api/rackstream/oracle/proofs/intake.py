@@ -47,9 +47,9 @@ MAX_PROOFS_OF_GPU: Final = 8
 """The maximum proofs for one GPU in an hour. An agent that fails tries seven times."""
 
 MAX_WAITING: Final = 256
-"""Proofs from agents that are not answered yet."""
+"""The maximum proofs from agents that wait for an answer."""
 
-# Proofs in progress. More would take the database's connections from samples and reports.
+# The maximum proofs in progress. More would starve samples and reports of database connections.
 _PARALLEL: Final = 4
 
 # Agents spread their proofs over this time for each GPU of the cluster, up to half an hour.
@@ -134,7 +134,7 @@ class ProofIntake:
             self._waiting -= 1
 
     async def accept_from_peer(self, body: bytes) -> JudgedProof:
-        """Raises as `submit`."""
+        """Accept a proof that a peer passed on. Raises the same errors as `submit`."""
         return await self._accept(body, is_from_peer=True)
 
     async def _accept(self, body: bytes, *, is_from_peer: bool) -> JudgedProof:

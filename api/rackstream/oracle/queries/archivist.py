@@ -43,22 +43,22 @@ from rackstream.types import ClusterId, Digest, Epoch
 
 _log = structlog.get_logger(__name__)
 
-# Between two passes, in polls of the chain.
+# The pause between two passes, as a number of poll intervals.
 _PAUSE_POLLS: Final = 20
 
 # The newest hours are read most, and late peers still ask for their batches.
 _KEPT_EPOCHS: Final = 2
 
-# For each cluster in a pass, so that one with a long history does not delay the others.
+# The limit per cluster and pass, so that a long history does not delay other clusters.
 _MAX_EPOCHS: Final = 100
 
-# A worker waits for the store much of its time.
+# Workers spend much of their time waiting for the archive.
 _PARALLEL_SHARDS: Final = 2
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Archivist:
-    """`run` is its loop."""
+    """Archives and deletes old hours. `run` is its loop."""
 
     archive: Archive | None
     retention_days: int | None

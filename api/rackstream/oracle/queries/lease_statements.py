@@ -89,7 +89,7 @@ class LeaseStatements:
             return statement, await self.signer.sign(message, affects_health=False)
 
     def forget(self) -> None:
-        """Measure all hours again, after a reorganisation."""
+        """Drop the measured hours after a reorganisation, so that they are measured again."""
         self._measured = {}
 
     async def run(self) -> None:

@@ -32,7 +32,7 @@ class NodeQueries:
         if len(table) <= LARGE_GPUS:
             census = await self._count(cluster_id, table)
         else:
-            # A caller that gives up leaves the result for the next one.
+            # If a caller is cancelled, the count continues for the next caller.
             census = await asyncio.shield(self._recent(cluster_id, root, table))
         return await asyncio.to_thread(census.page, offset, limit)
 

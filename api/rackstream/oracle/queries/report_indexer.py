@@ -88,7 +88,7 @@ class ReportIndexer:
         self._indexed: ChainSnapshot | None = None
         self._retry_at = 0.0
         self._may_be_incomplete = True
-        # The last block that was read, by the stored position after which there were no events.
+        # Maps the stored position to the last block that was read after it without finding events.
         self._read_beyond: dict[Position, Position] = {}
 
     def wake(self) -> None:
@@ -134,7 +134,7 @@ class ReportIndexer:
             at = until + 1
 
     async def _is_replaced(self, position: Position, snapshot: ChainSnapshot) -> bool:
-        """Whether another block is at the position."""
+        """Whether a reorganisation has replaced the block at the position."""
         if position.block_number > snapshot.block.number:
             return False
         if position.block_number == snapshot.block.number:

@@ -258,5 +258,5 @@ def _part(proposal: Proposal, cluster_id: ClusterId) -> ClusterProposal | None:
 
 
 def hexes(digests: Sequence[Digest]) -> list[str]:
-    """Digests as used in JSON."""
+    """Encode digests as hex strings for JSON."""
     return [to_hex(digest) for digest in digests]

@@ -20,13 +20,13 @@ from rackstream.types import ClusterId
 MAX_HOURS: Final = 24 * 31
 
 MAX_PAYMENTS: Final = 5_000
-"""Collections, settlements and other payments in the requested hours."""
+"""The maximum collections, settlements and other payments in the requested hours."""
 
 MAX_RELATIONS: Final = 50_000
-"""Events of a cluster's related parties: anybody may declare any number of their own accounts."""
+"""The maximum events about related parties. Anybody may declare any number of own accounts."""
 
 MAX_SECONDS: Final = 30.0
-"""Longest duration of a query. Others control how many events there are to read."""
+"""The time limit of a query, since outsiders control how many events there are to read."""
 
 
 class RevenueAuditQuery:

@@ -42,13 +42,13 @@ MAX_SAMPLES: Final = 500_000
 """Samples that one request may cover: a few seconds of computation."""
 
 MAX_GPUS_FROM_SAMPLES: Final = 50_000
-"""More GPUs have more than MAX_SAMPLES in ten minutes."""
+"""A larger cluster produces more than MAX_SAMPLES in ten minutes."""
 
 MAX_GPU_POINTS: Final = 1_000_000
-"""GPUs × points of one request, also to limit the computation."""
+"""The maximum GPUs × points in one request, which also limits the computation."""
 
 MAX_LISTED_GPUS: Final = 10_000
-"""The same for a request that lists each GPU."""
+"""The maximum GPUs × points in a request that lists each GPU."""
 
 
 @dataclass(frozen=True, slots=True)

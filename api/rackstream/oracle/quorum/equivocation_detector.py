@@ -59,7 +59,7 @@ reported in time, and one more."""
 
 _MAX_PROOFS: Final = 100
 
-# Stored reports that are recognised without a query: two epochs of 32 reporters.
+# The size of the cache of stored reports: two epochs of 32 reporters.
 _MAX_REMEMBERED: Final = 64
 
 

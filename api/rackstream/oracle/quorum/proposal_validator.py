@@ -54,7 +54,7 @@ REASONS: Final = frozenset(
         "other-rules", "omitted", "unknown-batch", "not-closed", "differs", "signed-another",
     }
 )  # fmt: skip
-"""The reasons of refusals."""
+"""The reasons for which a proposal can be refused."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -97,7 +97,7 @@ class ProposalValidator:
             signature = await self.report_signer.sign(proposal)
         except ProposalRefused as refusal:
             self.metrics.proposals.labels(refusal.reason).inc()
-            # One label for all others: each new key would add a time series.
+            # Unknown signers share one label, because each new key would add a time series.
             peer = proposer if proposer in self.peers else "stranger"
             self.metrics.disagreed(peer, refusal.reason)
             raise

@@ -68,10 +68,10 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Digest, Epoch, Sign
 
 _log = structlog.get_logger(__name__)
 
-# Between two attempts with the same proposal in one round.
+# The pause between two attempts with the same proposal in one round.
 _RETRY_SECONDS: Final = 1.0
 
-# Between two requests for a manifest that no peer had.
+# The pause between two requests for a manifest that no peer had.
 _MANIFEST_RETRY_SECONDS: Final = 10.0
 
 
@@ -133,7 +133,7 @@ class Proposer:
             return True
         waiting: defaultdict[Epoch, list[ClusterId]] = defaultdict(list)
         now = self.clock.now()
-        # After a restore, the wait for a report that was sent must have passed on chain too.
+        # After a restore, the waiting time must also have passed by the chain's clock.
         seen_at = min(now, snapshot.block.time) if self.watch.client.has_regular_blocks else now
         for cluster_id, epoch in snapshot.next_epochs.items():
             if now >= epoch_end(epoch):

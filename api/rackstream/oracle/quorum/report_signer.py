@@ -46,18 +46,18 @@ class ReportSigner:
         self._forgotten_at = self._abstains_until = 0
 
     def abstain(self, forgotten_at: int, reporters: int) -> None:
-        """Sign no new report for the hours before this Unix second, which it may have signed.
+        """Sign no new report for the hours before this Unix second: it may have signed one already.
 
-        The other reporters get an hour to post them. If they cannot without this one, or have not
-        by then, it signs in a round that no earlier signature can have. It waits two rounds for
-        that, in which a report that it has sent is mined.
+        The other reporters get an hour to post those reports. If they need this reporter, or the
+        hour passes, it signs in a round that no earlier signature can have. It first waits two
+        rounds, so that any report it has already sent is mined.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at
         self._abstains_until = forgotten_at + (2 * ROUND_SECONDS if is_needed else EPOCH_SECONDS)
 
     def may_sign(self, epoch: Epoch, round_: int) -> bool:
-        """False in the rounds in which it abstains."""
+        """Whether the reporter may sign in this round; see `abstain`."""
         is_later = epoch_end(epoch) > self._forgotten_at
         return is_later or round_ > round_at(self._abstains_until, epoch)
 

@@ -18,7 +18,7 @@ from rackstream.types import UINT32_MAX, ClusterId, Epoch
 FUTURE_TOLERANCE_MS: Final = 60_000
 """The maximum lead of an agent's clock over the reporter's."""
 
-# The contracts know no later epoch.
+# The last epoch that the contracts can represent.
 _MAX_MS: Final = UINT32_MAX * EPOCH_MS
 
 
@@ -33,7 +33,7 @@ class ChainChecks:
         self._is_refreshed = False
 
     async def check_future(self, batch: PackedBatch) -> None:
-        """Raises InTheFuture or Unavailable."""
+        """Reject a batch that is dated in the future. Raises InTheFuture or Unavailable."""
         latest = max(batch.through_ms, batch.last_at_ms)
         # Without a node, the chain's clock stands still and its roots may be outdated. This raises
         # Unavailable, so that the agent tries again instead of dropping the batch.

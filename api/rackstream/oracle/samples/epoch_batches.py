@@ -18,7 +18,7 @@ def deadline_ms(epoch: Epoch) -> int:
 
 
 class EpochBatches:
-    """Its methods raise UnknownCluster, GpuSetUnknown or Unavailable."""
+    """Tracks whether epochs are complete. Raises UnknownCluster, GpuSetUnknown or Unavailable."""
 
     def __init__(self, *, clock: Clock, manifests: Manifests, store: BatchStore) -> None:
         self._clock = clock
@@ -34,7 +34,7 @@ class EpochBatches:
         return await self._is_over(clusters, epoch, epoch_window_ms(epoch)[0])
 
     async def are_declared(self, clusters: Collection[ClusterId], epoch: Epoch) -> bool:
-        """The same, even if batches are missing. Then the peers may have them."""
+        """Like `are_closed`, but ignores gaps in the batches, which the peers may fill."""
         return await self._is_over(clusters, epoch, None)
 
     async def undeclared(

@@ -1,7 +1,7 @@
-"""The evidence from an epoch's samples with which reporters agree on a report and prove it.
+"""The evidence that reporters use to agree on a report and to prove it.
 
-The rules' version decides how a proposal names its samples: by batches (`listed_evidence`), or by
-shards (`sharded_evidence`).
+The version of the rules decides how a proposal names its samples: by batches (`listed_evidence`),
+or by shards (`sharded_evidence`).
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Evidence(Protocol):
         gets from the peers. A peer that fails or lies is skipped."""
 
     async def receive(self, proposal: Proposal, peers: Sequence[Peer]) -> None:
-        """Download what shows that the proposal's epoch is closed. Raises ProposalRefused."""
+        """Download the batches that close the proposal's epoch. Raises ProposalRefused."""
 
     async def recompute(
         self, epoch: Epoch, part: ClusterProposal, peers: Sequence[Peer], *, is_final: bool
@@ -54,13 +54,13 @@ class Evidence(Protocol):
         """The ids of the batches behind a part; None for a cluster whose batches are folded."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
-        """Raises NotFound if this reporter lacks the part's samples."""
+        """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""
 
     async def available_ms(
         self, epoch: Epoch, part: ClusterProposal, gpu_ids: Collection[GpuId]
     ) -> Mapping[GpuId, int]:
-        """The available time of at least these GPUs, if they have any. Raises as `samples`."""
+        """The available time by GPU, for at least `gpu_ids`. Raises NotFound, like `samples`."""
 
 
 EvidenceOf = Callable[[Epoch], Evidence]
-"""The implementation for an epoch's rules."""
+"""Returns the `Evidence` implementation for an epoch's rules."""

@@ -53,16 +53,16 @@ MAX_WAITING_BYTES: Final = 32 * 1024 * 1024
 """The maximum size of all unanswered batches: ten seconds of a million GPUs."""
 
 MAX_WAITING_OF_AGENT: Final = 256
-"""Batches. An agent sends one after the other."""
+"""The maximum waiting batches of one agent. An agent normally sends one at a time."""
 
-# What an agent may send in an epoch, in samples and batches: twice what the shortest interval
-# gives for each GPU, and a reserve.
+# An agent's limit per epoch, in samples and batches: twice what its GPUs produce at the shortest
+# interval, plus a reserve.
 _LOAD_PER_GPU: Final = 2 * EPOCH_MS // MIN_SAMPLE_INTERVAL_MS
 _LOAD_RESERVE: Final = 30_000
 
 _MAX_GROUP: Final = 2_000
 
-# Under load, a pause makes groups larger, and each batch cheaper.
+# Under load, a pause puts more batches into each commit, which makes each batch cheaper.
 _BUSY_GROUP: Final = 16
 _PAUSE_SECONDS: Final = 0.05
 
@@ -149,7 +149,7 @@ class Ingest:
             self._waiting_bytes -= size
 
     async def accept_from_peer(self, bodies: Sequence[bytes]) -> list[Outcome]:
-        """Accept batches from a peer. Returns as `submit`. Raises Unavailable."""
+        """Accept batches from a peer. Returns the same results as `submit`. Raises Unavailable."""
         return await self._accept(bodies, is_from_peer=True)
 
     async def _accept(self, bodies: Sequence[bytes], *, is_from_peer: bool) -> list[Outcome]:
@@ -203,7 +203,7 @@ class Ingest:
         self._waiting[entry.key] += 1
         self._queue.append(entry)
         if self._committing is None or self._committing.done():
-            # Without the context of this request, whose id would be in the task's log lines.
+            # Use a new context, or this request's id would appear in the task's log lines.
             self._committing = asyncio.create_task(self._commit_queue(), context=Context())
 
     async def _outcome(self, entry: _Entry) -> Outcome:
@@ -215,7 +215,7 @@ class Ingest:
             first_epoch = (await self.watch.cluster(batch.cluster_id)).first_epoch
         except RackstreamError as error:
             return error
-        # Later, such an old sample means that the agent's clock is wrong.
+        # After the first epoch, such an old sample means that the agent's clock is wrong.
         is_beginning = epoch_at_ms(self.clock.now_ms()) <= first_epoch
         if is_beginning and batch.last_at_ms < first_epoch * EPOCH_MS:
             return NotMeasuredYet("atMs", batch.last_at_ms, first_epoch * EPOCH_MS)

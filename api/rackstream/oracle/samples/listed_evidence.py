@@ -34,7 +34,7 @@ from rackstream.types import ClusterId, Digest, Epoch, GpuId
 
 _log = structlog.get_logger(__name__)
 
-# Results stay in memory up to this many samples in all, and the newest one always.
+# The result cache holds up to this many samples, and always the newest result.
 _MAX_KEPT_SAMPLES: Final = 200_000
 _MAX_KEPT: Final = 256
 
@@ -42,7 +42,7 @@ _MAX_KEPT: Final = 256
 _PARALLEL_DOWNLOADS: Final = 8
 
 _Key = tuple[ClusterId, Epoch, frozenset[Digest], int]
-"""The last is the number of GPUs: a manifest that was given up can still arrive."""
+"""The cache key includes the GPU count, because a manifest that was given up can still arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +53,8 @@ class _Computed:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ListedEvidence:
-    """An `Evidence`. The same batches always give the same result, so equal requests share one
-    computation."""
+    """The `Evidence` for listed batches. The same batches always give the same result, so equal
+    requests share one computation."""
 
     watch: ChainWatch
     manifests: Manifests

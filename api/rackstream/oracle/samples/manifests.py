@@ -43,7 +43,7 @@ from rackstream.types import ZERO_DIGEST, ClusterId, Digest, Epoch
 
 _log = structlog.get_logger(__name__)
 
-# GPUs that stay in memory: some 700 bytes each in a set, 90 in a roster, 110 in a table.
+# The number of cached GPUs. Each takes about 700 bytes in a set, 90 in a roster, 110 in a table.
 MAX_IN_SETS: Final = 250_000
 _MAX_IN_ROSTERS: Final = 2_500_000
 
@@ -58,7 +58,7 @@ _ASK_AGAIN_SECONDS: Final = 600
 
 
 class _Cache(Generic[_Gpus]):
-    """The GPUs of the manifests that were used last. Equal requests share one loading."""
+    """The GPUs of recently used manifests. Concurrent requests for a manifest share one load."""
 
     def __init__(self, max_gpus: int) -> None:
         self._max_gpus = max_gpus
@@ -115,7 +115,7 @@ class Manifests:
             return await self._add(cluster_id, table, roots), len(table)
 
     async def put_page(self, cluster_id: ClusterId, body: bytes) -> bool:
-        """Keep a page of a manifest. Returns whether the whole is stored. Raises as `put`."""
+        """Keep a page, and return whether the manifest is complete. Raises the errors of `put`."""
         roots = await self.roots(cluster_id)
         page = await asyncio.to_thread(ProvenPage.parse, body)
         _require_cluster(page.cluster_id, cluster_id)
@@ -155,10 +155,8 @@ class Manifests:
         return False
 
     async def require(self, cluster_id: ClusterId, epoch: Epoch, peers: Sequence[Peer]) -> None:
-        """Get the manifest of an hour that is to be reported, or give it up if that is overdue.
-
-        Raises GpuSetUnknown if the hour has to wait.
-        """
+        """Get the manifest of an hour that is to be reported, or give it up if it is overdue.
+        Raises GpuSetUnknown if the hour has to wait."""
         try:
             await self.roster(cluster_id, epoch)
         except GpuSetUnknown as unknown:
@@ -260,15 +258,15 @@ class Manifests:
         return await self._sets.get((cluster_id, root), load)
 
     async def text(self, cluster_id: ClusterId, root: Digest) -> bytes:
-        """The manifest with `root`, as JSON. Raises as `with_root`."""
+        """The manifest with `root`, as JSON. Raises the errors of `with_root`."""
         return await asyncio.to_thread(whole, cluster_id, await self.table(cluster_id, root))
 
     async def roster(self, cluster_id: ClusterId, epoch: Epoch) -> Roster:
-        """The roster of the GPUs registered in `epoch`. Raises as `at`."""
+        """The roster of the GPUs registered in `epoch`. Raises the errors of `at`."""
         return await self.roster_with_root(cluster_id, await self._measured_root(cluster_id, epoch))
 
     async def roster_with_root(self, cluster_id: ClusterId, root: Digest) -> Roster:
-        """The roster of the manifest with `root`. Raises as `with_root`."""
+        """The roster of the manifest with `root`. Raises the errors of `with_root`."""
 
         async def load() -> Roster:
             packed = await self._store.roster(cluster_id, root)

@@ -39,13 +39,13 @@ _CLOSE_SECONDS: Final = 1.0
 _FOLD_SECONDS: Final = 5.0
 _FOLD_AFTER_MS: Final = 60_000
 
-# After an epoch's end. A report that takes longer waits for something else than the CPU.
+# Folding pauses for up to this long after an epoch's end. Longer delays are not due to the CPU.
 _DUE_SECONDS: Final = 240
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Preparation:
-    """`close` and `fold` are its loops."""
+    """Computes epochs and folds batches ahead of time. `close` and `fold` are its loops."""
 
     watch: ChainWatch
     clock: Clock
@@ -105,7 +105,7 @@ class Preparation:
         return epoch is not None and 0 <= self.clock.now() - epoch_end(epoch) < _DUE_SECONDS
 
     async def _clusters(self, min_gpus: int) -> AsyncIterator[tuple[ClusterId, Epoch, int]]:
-        """The measured clusters with more GPUs than this: their next epochs and numbers of GPUs."""
+        """The next epoch and the GPU count of each measured cluster with more than `min_gpus`."""
         for cluster_id, epoch in self.watch.snapshot.next_epochs.items():
             gpus = 0
             with suppress(GpuSetUnknown):

@@ -47,7 +47,7 @@ class ProofExchange:
         try:
             return (await self.intake.accept_from_peer(body)).id
         except GpuSetUnknown as unknown:
-            # A claim can be older than this reporter.
+            # A claim may date from before this reporter joined.
             if not await self.manifests.fetch(unknown, [peer]):
                 raise
         return (await self.intake.accept_from_peer(body)).id

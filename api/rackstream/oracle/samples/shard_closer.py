@@ -36,7 +36,7 @@ from rackstream.store.samples.batches import BatchStore
 from rackstream.store.samples.closed_shards import ClosedShardStore
 from rackstream.types import ClusterId, Digest, Epoch
 
-# Epochs of clusters whose results stay in memory, beyond one for each cluster.
+# The cache holds one epoch's results for each cluster, and this many more.
 _MAX_KEPT: Final = 16
 
 
@@ -70,7 +70,7 @@ def jobs_of(shards: Sequence[int], gpus: int) -> Iterator[Sequence[int]]:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ShardCloser:
-    """All methods raise UnknownCluster, GpuSetUnknown or Unavailable."""
+    """Closes shards. All methods raise UnknownCluster, GpuSetUnknown or Unavailable."""
 
     manifests: Manifests
     batches: BatchStore
@@ -81,11 +81,11 @@ class ShardCloser:
 
     def __post_init__(self) -> None:
         self._hours: OrderedDict[tuple[ClusterId, Epoch], _Hour] = OrderedDict()
-        # Anybody can ask for batches and proofs. One at a time, they cannot crowd out reports.
+        # Anybody can ask for batches and proofs. Serve one at a time, to leave room for reports.
         self._serving = asyncio.Lock()
 
     async def own(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, ShardSums]:
-        """All shards with GPUs, from all stored batches."""
+        """Close all shards with GPUs, from all stored batches."""
         hour = await self._hour(cluster_id, epoch)
         start_ms, end_ms = epoch_window_ms(epoch)
         async with hour.turn:
@@ -104,7 +104,7 @@ class ShardCloser:
     async def selected(
         self, cluster_id: ClusterId, epoch: Epoch, selections: Mapping[int, Selection]
     ) -> dict[int, ShardSums]:
-        """These shards, from the selected batches."""
+        """Close these shards, from the selected batches."""
         return await self._close(await self._hour(cluster_id, epoch), selections)
 
     async def add_up(
@@ -119,7 +119,7 @@ class ShardCloser:
         return total(periods)
 
     async def stored(self, cluster_id: ClusterId, epoch: Epoch, shard: int) -> StoredBatches:
-        """All batches that a shard's close could use."""
+        """All stored batches that could be used to close a shard."""
         (stored,) = await self._load(await self._hour(cluster_id, epoch), [shard])
         return stored
 
@@ -178,7 +178,7 @@ class ShardCloser:
             await self.store.add(hour.cluster_id, hour.epoch, closed)
             return {shard: ShardSums(it.root, it.periods) for shard, it in closed.items()}
 
-        # More than there are threads, so that loading and computing overlap.
+        # Run more jobs than there are threads, so that loading and computing overlap.
         done = await map_concurrently(
             close, jobs_of(sorted(selections), len(hour.gpus)), PROCESSES + 1
         )

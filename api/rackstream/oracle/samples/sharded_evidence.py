@@ -56,7 +56,7 @@ _PARALLEL_SHARDS: Final = 4
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ShardedEvidence:
-    """An `Evidence`."""
+    """The `Evidence` for sharded epochs."""
 
     watch: ChainWatch
     clock: Clock
@@ -94,9 +94,8 @@ class ShardedEvidence:
     async def due_roots(
         self, clusters: Collection[ClusterId], epoch: Epoch
     ) -> dict[ClusterId, dict[int, Digest]]:
-        """Return for a peer the shards' roots from all stored batches, for the clusters whose
-        report of `epoch` is due. Other requests must not cause a computation.
-        """
+        """The shard roots to show a peer, for the clusters whose report of `epoch` is due. Requests
+        for other clusters must not trigger a computation."""
         snapshot = self.watch.current()
         if self.clock.now() < epoch_end(epoch) or any(
             snapshot.next_epochs.get(cluster_id, epoch) < epoch for cluster_id in clusters
@@ -305,7 +304,7 @@ def _listed_roots(shards: Mapping[int, ShardSums]) -> dict[int, Digest]:
 
 
 def _differing(own: Mapping[int, ShardSums], roots: Mapping[int, Digest]) -> dict[int, Digest]:
-    """Another reporter's roots of the shards for which this one has others."""
+    """The peer's shard roots that differ from this reporter's."""
     theirs = {shard: roots.get(shard, ZERO_DIGEST) for shard in own}
     return {shard: root for shard, root in theirs.items() if root != own[shard].root}
 

@@ -32,7 +32,7 @@ _Result = TypeVar("_Result")
 
 
 class Workers:
-    """The processes are started when the first large cluster needs them."""
+    """Runs computations. Processes are started only when a large cluster first needs them."""
 
     def __init__(self) -> None:
         self._pool: Executor | None = None
@@ -81,7 +81,7 @@ def _keep_freed_memory() -> None:
 
 
 def _prepare() -> None:
-    """Let a worker yield to the event loop, and end with the reporter even if that is killed."""
+    """Lower a worker's priority, and make it exit with the reporter, even after a kill."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     _keep_freed_memory()
     # Jobs make many objects, but hardly any cycles.

@@ -1,1 +1,1 @@
-"""The records of investors who get in: their applications, and the gas that is paid for them."""
+"""Onboarding of investors: their applications, and their sponsored gas."""

@@ -22,8 +22,10 @@ State = Literal["pending", "approved", "done", "rejected", "failed"]
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """`wallet` has signed it, and `recipient` is admitted or paid. They differ for a loan wallet.
-    An approval fixes the attestation's fields, from `investor_id` on."""
+    """An application that `wallet` signed to have `recipient` admitted or paid.
+
+    The two differ for a loan wallet. Approval sets the attestation's fields, from `investor_id` on.
+    """
 
     code: str
     kind: Kind
@@ -56,7 +58,7 @@ class ApplicationStore:
     async def find(
         self, *, since: int = 0, wallet: Address | None = None, **values: object
     ) -> list[Application]:
-        """The applications from a Unix second on that have these values, oldest first. None
+        """List the matching applications since a Unix second, oldest first. A filter that is None
         matches any value."""
         values["wallet"] = wallet and address_bytes(wallet)
         values = {name: value for name, value in values.items() if value is not None}

@@ -25,7 +25,7 @@ wallets whose budget one visitor can use up."""
 
 @dataclass(frozen=True, slots=True)
 class Ticket:
-    """A page has planned `calls` for `wallet`. `visitor` is a hash of the page's IP address."""
+    """The `calls` that a page has planned for `wallet`. `visitor` is a hash of its IP address."""
 
     wallet: bytes
     visitor: bytes
@@ -33,7 +33,7 @@ class Ticket:
 
 
 class SponsoredGas:
-    """`wallet_wei` and `day_wei` are the budgets of any 24 hours. `now` is always a Unix second."""
+    """Enforces the 24-hour budgets `wallet_wei` and `day_wei`. `now` is always a Unix second."""
 
     def __init__(self, database_url: str, wallet_wei: int, day_wei: int) -> None:
         self.database = Database(database_url)
@@ -52,7 +52,7 @@ class SponsoredGas:
         return ticket_id
 
     async def ticket(self, ticket_id: str, now: int) -> Ticket:
-        """Raises NotAuthorised."""
+        """Look up a ticket. Raises NotAuthorised if it is unknown or has expired."""
         is_valid = gas_tickets.c.created_at >= now - _TICKET_SECONDS
         for row in await self.database.read(
             select(gas_tickets).filter_by(id=ticket_id).where(is_valid)
@@ -61,8 +61,8 @@ class SponsoredGas:
         raise NotAuthorised("this offer to pay the network fee has ended: start again on the page")
 
     async def charge(self, ticket: Ticket, nonce: str, wei: int, now: int) -> None:
-        """Count an operation. Of those with one nonce, only the dearest counts, because only one
-        can run. Raises NotAuthorised and counts nothing if it exceeds a budget."""
+        """Charge an operation to the budgets. Only one operation per nonce can run, so only the
+        most expensive counts. Raises NotAuthorised and charges nothing if it exceeds a budget."""
         row = {"wallet": ticket.wallet, "visitor": ticket.visitor, "nonce": nonce, "wei": wei}
         new = insert(gas_charges).values(**row, created_at=now)
         raised: dict[str, Any] = {

@@ -157,9 +157,8 @@ class BatchStore:
         return [ListedBatch(*row) for row in rows]
 
     async def declarations(self, cluster_id: ClusterId, shard: int, until_ms: int) -> bytes:
-        """Return each of a shard's agents' first row that declares the time before `until_ms`
-        complete, packed and concatenated.
-        """
+        """Each agent's first batch in a shard that declares the time before `until_ms` complete.
+        The batches are packed and concatenated."""
         query = f"""
             select distinct on (cluster_id, agent) packed, body, received_at_ms from batches
             where cluster_id = %(cluster)s and agent between %(low)s and %(high)s and {_DECLARES}
@@ -203,14 +202,14 @@ class BatchStore:
         return dict(await self._window(_COUNTS, from_ms, until_ms, cluster=cluster_id))
 
     async def progress(self, cluster_id: ClusterId, from_ms: int) -> dict[Address, Progress]:
-        """`Sequences.progress` of each agent, except those that were silent for hours before."""
+        """Each agent's `Sequences.progress`, except agents silent for hours before `from_ms`."""
         found = await self.progress_by_account(cluster_id, from_ms)
         return await asyncio.to_thread(lambda: {to_address(key): found[key] for key in found})
 
     async def progress_by_account(
         self, cluster_id: ClusterId, from_ms: int
     ) -> dict[bytes, Progress]:
-        """The same by the addresses' bytes, which saves their checksums."""
+        """Like `progress`, but keyed by address bytes, which avoids computing checksums."""
         rows = await self._fetch(
             "select agent, runs from agents where cluster_id = %(cluster)s and runs <> ''"
             " and through_ms >= %(since)s",
@@ -224,7 +223,7 @@ class BatchStore:
     async def count_declared(
         self, clusters: Collection[ClusterId], at_ms: int
     ) -> dict[ClusterId, int]:
-        """The number of agents that `declared` returns, at most. It is much quicker."""
+        """A quick upper bound on the number of agents that `declared` returns."""
         rows = await self._fetch(
             "select cluster_id, count(*) from agents where cluster_id = any(%(clusters)s::bigint[])"
             " and through_ms >= %(at)s group by cluster_id",
@@ -237,7 +236,7 @@ class BatchStore:
         self, clusters: Collection[ClusterId], at_ms: int, gapless_from_ms: int | None = None
     ) -> dict[ClusterId, set[bytes]]:
         """The agents that have declared that they sent all samples up to `at_ms`. With
-        `gapless_from_ms`, only those of which no batch since then is missing."""
+        `gapless_from_ms`, only agents with no missing batch since then."""
         rows = await self._fetch(
             "select cluster_id, case when length(runs) > %(one)s then runs end,"
             " string_agg(agent, '') from agents"

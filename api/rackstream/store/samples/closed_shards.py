@@ -38,7 +38,7 @@ class ClosedShardStore:
     async def add(
         self, cluster_id: ClusterId, epoch: Epoch, shards: Mapping[int, ClosedShard]
     ) -> None:
-        """Raises Unavailable if one of their blocks was archived or deleted meanwhile."""
+        """Store closed shards. Raises Unavailable if a block was archived or deleted meanwhile."""
         block_ids = {block_id for shard in shards.values() for block_id in shard.block_ids}
         async with driver(self._database.writing()) as connection:
             if block_ids:

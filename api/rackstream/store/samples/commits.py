@@ -28,7 +28,7 @@ from rackstream.types import ClusterId, Epoch
 AgentKey = tuple[ClusterId, bytes]
 """A cluster, and an agent's address."""
 
-# In one order for all processes, so that they do not deadlock.
+# All processes lock in the same order, so that they do not deadlock.
 _LOCK: Final = """
 select found.*, (select epoch from signed_epochs where cluster_id = wanted.cluster_id)
 from unnest(%(clusters)b::bigint[], %(agents)b::bytea[]) wanted (cluster_id, agent), lateral (
@@ -42,7 +42,7 @@ insert into agents (cluster_id, agent)
 select * from unnest(%(clusters)b::bigint[], %(agents)b::bytea[]) on conflict do nothing
 """
 
-# As an insert, because that always uses the index; an update would read a small table in full.
+# Written as an insert, which always uses the index. An update would scan a small table.
 _UPDATE: Final = """
 insert into agents (cluster_id, agent, runs, forgotten, through_ms, epoch, load)
 select * from unnest(
@@ -110,15 +110,15 @@ class Commit:
             await self._lock(new)
 
     async def with_same_sequence(self, batches: Sequence[PackedBatch]) -> list[ReceivedBatch]:
-        """Stored batches with the agent and sequence number of one of these. A folded one is found
-        only if it is from the same period."""
+        """The stored batches that share agent and sequence number with any of these. Folded batches
+        are found only within the same period."""
         if not batches:
             return []
         wanted = {(*key_of(batch), batch.sequence) for batch in batches}
         values = dict(zip(("clusters", "agents", "sequences"), _transposed(wanted), strict=True))
         rows = await fetch(self._connection, _ROWS, values)
         packed = [packed_row(*row) for row in rows]
-        # After the rows: a batch that was folded meanwhile is then in a block.
+        # Read blocks after rows, so that a batch that is folded in between is still found.
         places: defaultdict[tuple[int, int, int], set[tuple[bytes, int]]] = defaultdict(set)
         for batch in batches:
             if batch.sample_count:
@@ -137,7 +137,7 @@ class Commit:
         return list(unpack_batches(b"".join(packed)))
 
     def add(self, batch: PackedBatch, received_at_ms: int) -> None:
-        """Store a batch that is not stored yet, of a locked agent."""
+        """Store a new batch. Its agent must be locked."""
         key = batch.cluster_id, batch.account
         self.agents[key].sequences.add(batch.sequence, batch.through_ms)
         self._changed.add(key)

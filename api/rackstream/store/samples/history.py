@@ -32,7 +32,7 @@ select shard, sum(sample_count)::bigint from (
 ) found group by shard
 """  # noqa: S608
 
-# In a statement of its own, so that the next one sees a closed shard that was being stored.
+# A separate statement, so that the next one sees a closed shard that was just being stored.
 _LOCK_BLOCKS: Final = f"""
 select from blocks where {_REMOVABLE} and shard = %(shard)s order by id for update
 """

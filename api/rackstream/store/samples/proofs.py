@@ -50,7 +50,7 @@ order by 1 on conflict do nothing
 
 
 class ProofStore:
-    """Rows are only added."""
+    """Stores proofs, claims and certificates. Rows are never changed or deleted."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -127,7 +127,7 @@ class ProofStore:
         return list(map(_judged, rows))
 
     async def bodies(self, ids: Collection[Digest]) -> list[bytes]:
-        """The JSON of those that are stored, ascending by id."""
+        """The JSON of the stored proofs with these ids, sorted by id."""
         import zstandard
 
         query = "select body from proofs where id = any(%(ids)s) order by id"
@@ -144,7 +144,7 @@ class ProofStore:
         return list(map(Claim._make, rows))
 
     async def counts(self, cluster_id: ClusterId, epoch: Epoch) -> tuple[dict[int, int], int, int]:
-        """The numbers of the hour's proofs by shard, of all claims until then, and of manifests."""
+        """Count the hour's proofs by shard, all claims up to that hour, and the manifests."""
         by_shard = await self._rows(
             "select get_byte(agent, 0), count(*) from proofs"
             " where cluster_id = %(cluster)s and epoch = %(epoch)s group by 1",

@@ -59,7 +59,7 @@ collections: Final = Table(
     # The call of `collect`, and the same as JSON.
     Column("calldata", LargeBinary, nullable=False),
     Column("content", LargeBinary, nullable=False),
-    # Its receipts. If it has none, it repeats the root of an earlier collection.
+    # The number of its receipts. Without any, it repeats the root of an earlier collection.
     Column("leaf_count", Integer, nullable=False),
     Column("formed_at_ms", BigInteger, nullable=False),
     # Null until the transaction has enough confirmations.
@@ -214,7 +214,7 @@ exact_refunds: Final = Table(
     Column("receipt_hash", LargeBinary, nullable=False),
     Column("amount_usd6", BigInteger, nullable=False),
     Column("calldata", LargeBinary, nullable=False),
-    # The block of the payment. It was not refunded before.
+    # The block of the payment. A refund cannot be in an earlier block.
     Column("from_block", BigInteger, nullable=False),
     Column("formed_at_ms", BigInteger, nullable=False, index=True),
     # Set when the transaction has enough confirmations.

@@ -25,11 +25,11 @@ chain_contracts: Final = Table(
     "chain_contracts",
     metadata,
     Column("address", LargeBinary, primary_key=True),
-    # As in the deployment record; ClusterShare for a share.
+    # The name in the deployment record, or ClusterShare for a share.
     Column("name", String(64), nullable=False),
     # A share's cluster.
     Column("cluster_id", BigInteger, unique=True),
-    # The block from which on the contract is known.
+    # The first block in which the contract is known.
     Column("known_since", BigInteger, nullable=False),
     # The next block to read; null once the contract is read together with the others.
     Column("next_block", BigInteger),
@@ -159,7 +159,7 @@ income_payments: Final = Table(
     Column("log_index", Integer, primary_key=True, autoincrement=False),
     Column("cluster_id", BigInteger, nullable=False),
     Column("kind", String(16), nullable=False),
-    # Whose income or capital it was, and who received the money.
+    # The owner of the income or capital, and the account that received the money.
     Column("account", LargeBinary, nullable=False),
     Column("paid_to", LargeBinary, nullable=False),
     Column("amount_usd6", BigInteger, nullable=False),

@@ -34,7 +34,7 @@ gpu_sets: Final = Table(
     # JSON, or `GpuTable.packed_uuids` for the rows of `roster`.
     Column("manifest", LargeBinary, nullable=False),
     Column("received_at_ms", BigInteger, nullable=False),
-    # The manifest as a `Roster`; beside JSON, null until it is first needed.
+    # The manifest as a `Roster`. In rows with JSON, it is null until it is first needed.
     Column("roster", LargeBinary),
 )
 
@@ -42,7 +42,7 @@ gpu_sets: Final = Table(
 batches: Final = Table(
     "batches",
     metadata,
-    # For one agent, the order of arrival, also within a millisecond.
+    # Orders an agent's batches by arrival, even within a millisecond.
     Column("position", BigInteger, Identity(always=True), nullable=False),
     Column("id", LargeBinary, primary_key=True),
     Column("cluster_id", BigInteger, nullable=False),
@@ -91,7 +91,7 @@ agents: Final = Table(
     metadata,
     Column("cluster_id", BigInteger, primary_key=True),
     Column("agent", LargeBinary, primary_key=True),
-    # These three are its `Sequences`, the others see `AgentState`.
+    # The next three columns are the agent's `Sequences`. For the others, see `AgentState`.
     Column("runs", LargeBinary, nullable=False, server_default=text("''::bytea")),
     Column("forgotten", BigInteger, nullable=False, server_default="0"),
     Column("through_ms", BigInteger, nullable=False, server_default="0"),

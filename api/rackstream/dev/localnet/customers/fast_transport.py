@@ -12,7 +12,7 @@ from rackstream.http_client import ConnectionPool, NotConnected, Origin
 
 _TIMEOUT_SECONDS = 30.0
 _KEEP_ALIVE_SECONDS = 3.0
-"""Shorter than the services keep an idle connection."""
+"""Shorter than the time for which the services keep an idle connection open."""
 
 
 class FastTransport(httpx.AsyncBaseTransport):
@@ -22,7 +22,7 @@ class FastTransport(httpx.AsyncBaseTransport):
         self._pools: dict[bytes, ConnectionPool] = {}
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        """Raises httpx.ConnectError if nothing was sent, else httpx.ReadError."""
+        """Send a request. Raises httpx.ConnectError if nothing was sent, else httpx.ReadError."""
         url, body = request.url, await request.aread()
         if url.netloc not in self._pools:
             origin = Origin(f"{url.scheme}://{url.netloc.decode()}", _TIMEOUT_SECONDS)

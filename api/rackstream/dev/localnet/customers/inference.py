@@ -47,7 +47,7 @@ _AT_ONCE: Final = 6
 _STEP_USD6: Final = 5_000_000
 """Amount that a voucher promises ahead: enough for some dozens of requests."""
 
-# Retried: a payment that needs a pending transaction, and rate limiting.
+# These errors are retried: a payment that waits for a transaction, and rate limiting.
 _COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
 
 _PATIENCE_SECONDS: Final = 90.0

@@ -60,7 +60,7 @@ class Actors:
 
     @asynccontextmanager
     async def recorded_after_checkpoint(self) -> AsyncIterator[None]:
-        """Keep the block's contracts out of the record until a crash can no longer lose them."""
+        """Record the contracts deployed in this `with` block only once a crash cannot lose them."""
         own = self.platform
         with TemporaryDirectory() as scratch:
             self.platform = Platform(own.client, own.deployment, Path(scratch), artifacts.current)
@@ -72,7 +72,7 @@ class Actors:
                 self.platform = own
 
     async def admit(self, investor: Account, country: int = _COUNTRY, days: int = 3_650) -> None:
-        """Have the KYC provider attest a wallet, unless it has."""
+        """Have the KYC provider attest a wallet, unless it already has."""
         identity, provider = self.platform.identity, dev_accounts.kyc_provider()
         if await identity.attestation_of(investor.address) is not None:
             return
@@ -90,7 +90,7 @@ class Actors:
         await self.chain.call(provider, identity, "attest", struct, provider.address, signature)
 
     async def fund(self, account: Account, usd6: int = 0) -> None:
-        """Give an account test dollars, and gas if the node has not."""
+        """Give an account test dollars, and gas if the node has not funded it."""
         if account.index >= dev_accounts.WITH_GAS:
             await self.chain.client.request("anvil_setBalance", [account.address, hex(_GAS_WEI)])
         if usd6:

@@ -49,7 +49,7 @@ async def offer(actors: Actors, cluster_id: int, cluster: ClusterFile, sponsor: 
 
 
 class OfferingSetup:
-    """The steps, in their order. The holders must be admitted."""
+    """The offering's steps, in order. The holders must already be admitted."""
 
     def __init__(
         self, actors: Actors, cluster_id: int, cluster: ClusterFile, now: int, deliver_by: int

@@ -28,7 +28,7 @@ SECOND_RENT_USD6 = 1_600_000
 """The price of a GPU-hour in the second cluster, for its customers and in its offer."""
 
 _MAX_SHARES = 100_000
-"""Whole shares of one offer, so that the seller of a small cluster has enough for two."""
+"""The maximum whole shares per offer, so that a small cluster's seller can make two offers."""
 
 _MAKER = dev_accounts.SHARE_LENDER
 _MAKER_FUNDS_USD6 = 100_000 * USD

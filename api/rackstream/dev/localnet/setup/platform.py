@@ -19,8 +19,10 @@ _DISPUTE_WINDOW_SECONDS = 0
 
 
 async def deploy(actors: Actors) -> None:
-    """Deploy what the record lacks, and hand over to the admin. The record of another local chain
-    is replaced. Raises RecordMismatch."""
+    """Deploy the contracts that the record lacks, and hand over to the admin.
+
+    The record of another local chain is replaced. Raises RecordMismatch.
+    """
     platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
     if await verification.is_of_another_local_chain(platform):
         recording.save(platform, deployments.new(platform.chain_id))

@@ -23,7 +23,7 @@ _STOP_REASONS: Final = {"length": "max_tokens", "content_filter": "refusal"}
 
 _LLAMA_CPP_BUILD: Final = re.compile(r"b\d+-")
 
-# By the type of a block: the type of its deltas, and their field.
+# Maps a block's type to the type of its deltas and the field that holds their content.
 _DELTAS: Final = {
     "text": ("text_delta", "text"),
     "thinking": ("thinking_delta", "thinking"),
@@ -123,7 +123,7 @@ class MessageWriter:
             text = output.get("content") or output.get("refusal")
             if text and self._prefill:
                 if _LLAMA_CPP_BUILD.match(str(piece.get("system_fingerprint"))):
-                    # Only llama.cpp repeats it.
+                    # Only llama.cpp repeats the prefill.
                     text = text.removeprefix(self._prefill)
                 self._prefill = ""
             if text:

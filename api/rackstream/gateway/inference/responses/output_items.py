@@ -92,7 +92,7 @@ class OutputItem:
         return events
 
     def write(self, text: str) -> list[Fields]:
-        """Add text. Returns its event; a custom tool's input is known only at the end."""
+        """Add text and return its event. A custom tool's input is known only at the end."""
         self._texts.append(text)
         return [] if self.form is CUSTOM_CALL else [self._delta(text)]
 

@@ -46,7 +46,7 @@ def upgrade() -> None:
 
 
 def _parts(data: bytes) -> dict[str, bytes]:
-    """`data` is one frame: three sizes, the GPUs' ids, the batches' columns, and the samples'."""
+    """Split an old block: one frame with three sizes, GPU ids, batch and sample columns."""
     content = BytesIO(zstandard.decompress(data))
     batches, count, gpus = struct.unpack("<III", content.read(12))
     gpu_ids = content.read(32 * gpus)
@@ -69,7 +69,7 @@ def _parts(data: bytes) -> dict[str, bytes]:
 
 
 def _words(planes: bytes) -> bytes:
-    """Words of four bytes, from all their first bytes, then all second ones, and so on."""
+    """Rebuild four-byte words that are stored as all first bytes, then all second bytes, etc."""
     words, count = bytearray(len(planes)), len(planes) // 4
     for at in range(4):
         words[at::4] = planes[at * count : (at + 1) * count]
