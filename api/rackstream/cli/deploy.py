@@ -160,14 +160,14 @@ async def _open_record(run: Run, discard: bool) -> None:
 async def _holders(
     run: Run, kyc_providers: Sequence[Address], **named: Address | None
 ) -> RoleHolders:
-    """Each role goes to the named account, or else to its newest holder, or else on a local chain
-    to the deployer."""
+    """Choose each role's holder: the named account, else its newest holder, else (on a local chain)
+    the deployer."""
     from rackstream.chain.roles import KYC_PROVIDER_ROLE
     from rackstream.features.platform.reader import holders_by_role
     from rackstream.features.platform.rollout import ROLES, RoleHolders, has_roles
 
     platform = run.platform
-    # Until the first roles are granted, the deployer is the admin only for the time being.
+    # Until the first roles are granted, the deployer is only a temporary admin.
     held = await holders_by_role(platform) if await has_roles(platform) else {}
     chosen = {name: named[name] or next(iter(held.get(ROLES[name], ())), None) for name in ROLES}
     providers = kyc_providers or held.get(KYC_PROVIDER_ROLE, ())

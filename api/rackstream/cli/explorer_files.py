@@ -33,9 +33,8 @@ class Creation:
 
 
 async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]:
-    """The recorded contracts and those of offered clusters; and those that no transaction created
-    from a release, which cannot be exported.
-    """
+    """The creations of recorded contracts and offered clusters, and the contracts that cannot be
+    exported because no transaction created them from a release."""
     found, skipped = [], []
     async for name, address, block, tx_hash in _contracts(platform):
         # Nodes keep old blocks longer than their index of transactions.

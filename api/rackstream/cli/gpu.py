@@ -87,7 +87,7 @@ def _judge(number: int, entry: object, nonce: bytes | None) -> _Verdict:
 
 
 def _once_each(verdicts: list[_Verdict]) -> list[_Verdict]:
-    """Refuse repetitions: one chip can sign any number of reports."""
+    """Refuse duplicate chips, because one chip can sign any number of reports."""
     first = {verdict.pdi: verdict.number for verdict in reversed(verdicts)}
     return [
         verdict

@@ -45,7 +45,7 @@ _EXAMPLES: dict[str, str] = {}
 """An example of each verb by its name, in the order of `help()`."""
 
 _ALWAYS_ASK: Final = ("buy", "sell", "subscribe", "lend", "borrow", "repay", "rent")
-"""These verbs also ask in a script. The others ask only at a terminal."""
+"""Verbs that ask for confirmation even in a script. The others ask only at a terminal."""
 
 _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
 

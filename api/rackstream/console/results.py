@@ -10,8 +10,8 @@ from rackstream.library.results import Printout, with_integers
 
 
 class Shown:
-    """Prints as the verb's tables. A verb has printed them itself, so that scripts show them too.
-    The console therefore does not echo its result again."""
+    """A result that prints as the verb's tables. The verb has already printed them, so that scripts
+    show them too, and the console does not echo the result again."""
 
     def keep(self, printout: Printout) -> None:
         self._printout, self._cell = printout, _cell()
@@ -46,6 +46,6 @@ def is_at_terminal() -> bool:
 
 
 def _cell() -> int | None:
-    """The number of the console's present input. IPython adds this built-in while it runs."""
+    """The number of the console's current input, from a built-in that IPython adds."""
     shell = getattr(builtins, "get_ipython", None)
     return None if shell is None else int(shell().execution_count)

@@ -43,9 +43,8 @@ _STATE_BLOCKS: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class IndexStatus:
-    """The last block in the index (None before the first), the number of final blocks that were not
-    read yet, and of accounts that differ from their contract.
-    """
+    """The index's last block (None before the first), the number of final blocks not read yet, and
+    the number of accounts that differ from their contract."""
 
     block: int | None
     behind_blocks: int
@@ -85,7 +84,7 @@ class ChainIndex:
             lambda: self._indexer.position_number, lambda: self._indexer.behind_blocks
         )
         self._is_open = False
-        # Whether waiting for the newest block helps. It does not while old events are being read.
+        # Whether it helps to wait for the newest block: not while old events are being read.
         self._is_prompt = False
         self.queries = IndexQueries(self._database, lambda: self._is_open)
 

@@ -97,7 +97,7 @@ class IndexComparison:
         indexed = await self._indexed(account, position)
         reported = await self._reported(account, addresses, position.number)
         if reported.earned != indexed.earned:
-            # While Anvil mines a block, it answers for the one before with the new block's time.
+            # While Anvil mines a block, calls at the previous block see the new block's time.
             reported = await self._reported(account, addresses, position.number)
         is_replaced = indexed != reported and (
             (await self._client.block(position.number)).hash != position.hash

@@ -41,7 +41,7 @@ MAX_BLOCKS: Final = 100_000
 """The maximum number of blocks in a range, so that progress is stored even without events."""
 
 FIRST_RANGE: Final = 1_000
-"""Blocks of the first range. Later ones depend on the number of events that were found."""
+"""The number of blocks in the first range. Later ranges adapt to the number of events found."""
 
 RANGE_EVENTS: Final = 4_000
 """The approximate number of events in a range. They are held in memory together."""
@@ -112,7 +112,7 @@ class ChainIndexer:
     # -- reorganisations --------------------------------------------------------------------------
 
     async def _still_valid(self, newest: int) -> IndexedBlock | None:
-        """The position, after deleting blocks that the chain no longer has."""
+        """Delete the blocks that the chain no longer has, and return the new position."""
         position = await self._store.position()
         # A node that is behind, or a chain that was reset, can only confirm blocks that it has.
         known = await self._store.block_until(newest)
@@ -214,9 +214,8 @@ class ChainIndexer:
     async def _logs(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> tuple[list[Log], int]:
-        """The events of whole blocks, and the last of these blocks. A range grows while nothing
-        happens, so it can contain any number of events; reading stops once there are too many.
-        """
+        """Read the events of whole blocks, and return them with the last block read. A range grows
+        during quiet periods and can then hold any number of events, so reading stops at a limit."""
         found = list[Log]()
         async for log in self._client.past_logs(
             addresses=addresses, topics=[], from_block=first, to_block=last

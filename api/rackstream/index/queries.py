@@ -73,9 +73,9 @@ class HolderPlace:
 
 @dataclass(frozen=True, slots=True)
 class HolderPage:
-    """Holders after block `block`, largest first. `supply` is the number of all shares then, in the
-    smallest unit; `count` that of all holders now. `next` is None on the last page.
-    """
+    """A page of the holders at `block`, largest first. `supply` is the number of shares at that
+    block, in the smallest unit, and `count` the number of holders now. `next` is None at the
+    end."""
 
     block: int
     supply: int
@@ -161,7 +161,7 @@ class IndexQueries:
     """
 
     def __init__(self, database: Database, is_open: Callable[[], bool] = lambda: True) -> None:
-        """The database may lack its tables until `is_open` returns true."""
+        """Create the queries. The database may lack its tables until `is_open` returns true."""
         self._reader = IndexReader(database)
         self._is_open = is_open
         self._shared: IndexSnapshot | None = None
@@ -306,7 +306,7 @@ class IndexQueries:
         for row in states:
             key = row.cluster_id, row.is_own
             income = row.account.income.until(row.stream.at(seconds[row.place]))
-            # Income that came from another wallet was not earned on the day of its arrival.
+            # Income inherited from a lost wallet does not count as earned on the day it arrived.
             totals.setdefault(key, [0] * len(calendar))[row.place] += income - row.account.inherited
         found = []
         for cluster_id in sorted({cluster_id for cluster_id, _ in totals}):

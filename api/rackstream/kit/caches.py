@@ -16,7 +16,7 @@ from rackstream.errors import Busy, ChainError, Unavailable, reason_of
 _log = structlog.get_logger("rackstream.web")
 
 BLOCKS_KEPT: Final = 4
-"""The usual size of a cache with one result for each block."""
+"""The default size of a cache with one result for each block."""
 
 ENTRIES_KEPT: Final = 1_000
 """The usual size of a cache with results for single clusters or accounts."""
@@ -125,8 +125,8 @@ class RecentCache(Generic[_Key, _Read]):
 
 
 async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) -> _Read | None:
-    """Read an optional `part` of a page; None if that fails or is slow. Holders then still see
-    their income."""
+    """Read an optional `part` of a page; None if that fails or is slow, so that the rest of the
+    page is still shown."""
     try:
         async with asyncio.timeout(seconds):
             return await reading

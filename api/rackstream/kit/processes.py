@@ -34,10 +34,10 @@ Result = TypeVar("Result")
 
 STOP_SECONDS = 10.0
 WATCH_SECONDS = 0.1
-# Restarting is pointless after this many deaths within this time.
+# Give up restarting after this many deaths within this time.
 MAX_DEATHS = 6
 DEATHS_WITHIN_SECONDS = 60.0
-# Below the ports that Linux, macOS and Windows give to outgoing connections.
+# This range is below the ephemeral ports of Linux, macOS and Windows.
 _QUIET_PORTS = range(10_000, 20_000)
 _given_ports: set[int] = set()
 _PR_SET_PDEATHSIG = 1
@@ -257,7 +257,8 @@ class Supervisor:
     def start(self, service: Service) -> None:
         """Start a service and watch it. Raises ProcessFailure.
 
-        Signals wait for both steps: a server that detaches itself would otherwise be left running.
+        Signals are deferred until both steps are done. Otherwise a server that detaches itself
+        could be left running.
         """
         with signals_deferred():
             service.start()

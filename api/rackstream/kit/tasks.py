@@ -40,7 +40,7 @@ class Task:
     step: Step
 
     after_seconds: int = 0
-    """The keeper's delay, in which others can do the task first."""
+    """The time that the keeper waits, so that others can do the task first."""
 
     can_wait: bool = False
     """Low priority: the task is sent only while at least half of the daily budget is left."""
@@ -98,7 +98,7 @@ class TaskFinder:
         self._searched_at = 0
 
     async def search(self, block: Block) -> Iterable[Task]:
-        """Slow work, such as reading events. It delays no transaction. Returns planned tasks."""
+        """Do slow work, such as reading events, in the background. Returns planned tasks."""
         return ()
 
     async def due(self) -> list[Task]:

@@ -64,7 +64,7 @@ class PausingRun(Run):
     async def accept(self, plan: Plan) -> None:
         if not self.has_accepted(plan.terms):
             await self._pause(plan)
-            # The chain has moved on. An approval must not be sent if the next step would fail.
+            # Simulate again, so that no approval is sent if the next step would now fail.
             await self.wait_for_pending()
             if not plan.is_independent:
                 await simulate(self.platform, plan.steps, self.address)

@@ -104,7 +104,7 @@ def _connection(node: Any, account: object, deployments: str | Path | None) -> C
 
 
 def _as_web3(node: object) -> Web3 | None:
-    # The caller can only have a Web3 if it has imported web3, which takes a second.
+    # Avoid importing web3, which takes a second. A caller with a Web3 has imported it.
     web3 = sys.modules.get("web3")
     return node if web3 and isinstance(node, web3.Web3) else None
 

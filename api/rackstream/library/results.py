@@ -52,12 +52,12 @@ class Printout:
         return text.get().rstrip("\n")
 
     def rows(self, key: str) -> Printout:
-        """The same tables, with one list of the document."""
+        """The same tables, with only one list from the document."""
         return Printout(self.document[key], self.parts)
 
 
 def with_integers(value: Any, key: str = "") -> Any:
-    """A JSON document with its amounts as integers. JSON has them as text, for JavaScript."""
+    """Convert a JSON document's amounts to integers. JSON has them as text, for JavaScript."""
     if isinstance(value, dict):
         return {name: with_integers(item, name) for name, item in value.items()}
     if isinstance(value, list):

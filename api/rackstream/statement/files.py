@@ -225,7 +225,7 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
                 [(*row, statement.rates.source) for row in rows],
             )
         target = path.with_name(f"{path.stem}-{kind}.csv")
-        # The file of an earlier statement must not keep its rows.
+        # Do not leave the rows of an earlier statement in this file.
         if title in _OPTIONAL and not rows and not target.exists():
             continue
         with target.open("w", encoding="utf-8", newline="") as file:

@@ -41,8 +41,8 @@ class MissingEvents(ChainError):
 
 
 class Source(StrEnum):
-    """The source of earned income: own shares, shares whose owners have assigned their income, or
-    own shares in a loan wallet."""
+    """The source of earned income: own shares, income that other owners have assigned, or own
+    shares in a loan wallet."""
 
     SHARES = "shares"
     ASSIGNED = "assigned"

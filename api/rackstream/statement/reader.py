@@ -108,7 +108,7 @@ class StatementReader(EventReader):
             try:
                 await self._compare(contract, history, held, events, to)
             except MissingEvents:
-                # While Anvil mines a block, it answers for the one before with the new one's time.
+                # While Anvil mines a block, calls at the previous block see the new block's time.
                 await self._compare(contract, history, held, events, to)
             earned += history.days()
             paid += await self._payments(share, family, events, year, to)
@@ -176,7 +176,7 @@ class StatementReader(EventReader):
                 to_block=to.number,
             )
             found |= {log.address async for log in logs}
-        # A node that has deleted old events still knows the balances.
+        # Also check balances, which a node still knows after it has deleted old events.
         accounts = await map_concurrently(
             lambda share: ClusterShare(self._client, share).account_state(holder, block=to.number),
             by_address,
@@ -320,8 +320,8 @@ class _History:
     def apply(self, event: DecodedEvent) -> None:
         """Apply an event for which `_changes_income` is true."""
         fields, now = event.fields, self._now
-        # Read before the supply changes: the remainder that moves the index then belongs to those
-        # who hold afterwards.
+        # Read the index before the supply changes: the remainder that a change adds to the index
+        # belongs to those who hold shares afterwards.
         index = self._index.at(now)
         if event.name == "StreamFunded":
             self._index.fund(now, fields["amountUsd6"])
@@ -399,9 +399,8 @@ async def _loans_of(
 
 
 def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
-    """The wallets whose income the loan wallets have. If one was replaced in a recovery, its income
-    is in its replacement's statement.
-    """
+    """The loan wallets, and the wallets whose income they inherited. The income of a loan wallet
+    that was replaced in a recovery is in its replacement's statement."""
     lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
     kept = [wallet for wallet in loan_wallets if wallet not in lost]
     return {address for wallet in kept for address in _wallets_of(wallet, events)}

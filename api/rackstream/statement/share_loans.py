@@ -112,7 +112,7 @@ class ShareLoanPayments(EventReader):
     async def _row(
         self, event: DecodedEvent, share: Share, kind: PaymentKind, amount_usd6: int, to: Address
     ) -> list[Payout]:
-        """The payment, unless it is zero or of another year."""
+        """The row for a payment, unless it is zero or belongs to another year."""
         at = event.log.time or await self._block_time(event.log.block_number)
         if not amount_usd6 or not self._year.contains(at):
             return []

@@ -17,7 +17,7 @@ _UNIT: Final = re.compile(
     r"\(((?:[^()]|\([^()]*\))*)\)$|\[([^\[\]]*)\]$|(%)$|[_ ](ms|us|ns|s|seconds|pct|percent)$"
 )
 _BRACKETS: Final = str.maketrans("\uff08\uff09\uff3b\uff3d", "()[]")
-"""The wide brackets of East Asian keyboards."""
+"""Maps the full-width brackets of East Asian keyboards to plain ones."""
 _POSITION: Final = re.compile(r"#([1-9]\d{0,4})(?: ?[(\[].*)?")
 
 
@@ -42,7 +42,7 @@ class Column:
 
     @property
     def position(self) -> int:
-        """3 if the user gave `#3`; 0 if the user gave no position."""
+        """The column's position, such as 3 for `#3`; 0 if the user gave no position."""
         found = _POSITION.fullmatch(self.given or "")
         return int(found[1]) if found else 0
 
@@ -145,7 +145,7 @@ class HeaderCells:
 
     def _named(self, name: str, rank: int = 0) -> tuple[Place, ...]:
         indexes = self._by_name.get(name_and_unit(name)[0], ())
-        # Where names differ in case or unit alone, the exact one counts.
+        # If names differ only in case or unit, prefer the exact match.
         exact = [index for index in indexes if self._names[index] == name]
         return self._places(exact or indexes, rank)
 

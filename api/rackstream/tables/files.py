@@ -24,7 +24,7 @@ MAX_BYTES: Final = 10**10
 """The maximum size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
-"""Longer lines are split, which gives them the wrong number of cells."""
+"""The maximum length of a line. A longer one is split, and then fails the count of cells."""
 
 _SNIFFED_BYTES: Final = 512
 _GZIP: Final = b"\x1f\x8b"
@@ -85,7 +85,7 @@ def open_tables(
 
 def _only_csv(file: BufferedReader) -> BufferedReader | None:
     """The content of a zip archive that has one CSV file and nothing else."""
-    # The reader of workbooks reports damage, passwords and unknown compression.
+    # Leave damage, passwords and unknown compression to the workbook reader to report.
     with suppress(zipfile.BadZipFile, RuntimeError, ValueError):
         archive = zipfile.ZipFile(file)
         names = [name for name in archive.namelist() if not name.startswith("__MACOSX/")]

@@ -13,7 +13,7 @@ from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
 
 HEADER_ROWS: Final = 50
-"""The header is one of the first 50 rows."""
+"""The number of rows in which the header is searched."""
 
 SEPARATORS: Final = (",", ";", "\t", "|")
 
@@ -133,7 +133,7 @@ class Header:
         cls, lines: Sequence[str], columns: Sequence[Column], required: Sequence[Column]
     ) -> Header:
         """Find the header of columns that are given by position: the row above the first data."""
-        # Commas come last because they also occur within numbers.
+        # Try commas last, because they also occur within numbers.
         for separator in reversed(SEPARATORS):
             above: list[str] = []
             for row, cells in _rows(lines, separator):

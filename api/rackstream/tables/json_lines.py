@@ -11,7 +11,7 @@ from typing import Final
 from rackstream.errors import TableRefused
 
 _NO_RECORD: Final = re.compile(r"[\[\]]?|```\w*|//.*")
-"""Empty lines, comments, and the brackets of a list that has an object in each line."""
+"""Matches lines without a record: empty ones, comments, and the brackets of a JSON list."""
 
 
 def is_json(start: Sequence[str]) -> bool:

@@ -74,7 +74,7 @@ def unix_seconds(times: Sequence[ClockTime], name: str, zone: tzinfo | None) -> 
             raise bad_cell(name, time.text, time.row, rule)
     for day, time in repeats.items():
         indexes = [i for i, other in enumerate(times) if other.seconds // DAY_SECONDS == day]
-        # Joined files can have a day twice.
+        # Concatenated files can contain a day twice.
         by_moment = {seconds[i]: times[i].seconds for i in indexes}
         orders = (list(by_moment), list(by_moment.values()))
         if not any(_is_sorted(order, is_newest_first) for order in orders):

@@ -16,12 +16,12 @@ _NO_READING: Final = frozenset({
     "n/e", "n.a.", "<na>", "undefined", "not supported", "unknown error", "gpu is lost", "err!",
 })  # fmt: skip
 _MESSAGE: Final = re.compile(r"\[[A-Za-z /]+\]")
-"""nvidia-smi writes the cause in place of a value: [GPU requires reset]."""
+"""Matches the messages that nvidia-smi writes in place of a value: [GPU requires reset]."""
 
 # No-break spaces, also from files in Windows' code pages (see `table_lines`).
 _SPACES: Final = str.maketrans(dict.fromkeys("\u00a0\u2009\u202f\u3000\udca0", " "))
 _WIDE: Final = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
-"""The wide digits and signs of East Asian keyboards."""
+"""Maps the full-width digits and signs of East Asian keyboards to plain ones."""
 _PLAIN_CHARACTERS: Final[dict[int, str | int]] = {**_SPACES, **_WIDE}
 
 _PLAIN: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,6})?")
@@ -81,13 +81,13 @@ def plain_number(text: str) -> Decimal | None:
 
 
 def ambiguous_mark(text: str) -> str | None:
-    """The mark in a number such as 1,234 or 1.234, which is decimal or separates thousands."""
+    """The mark in a number such as 1,234 or 1.234, which could be decimal or thousands."""
     found = _AMBIGUOUS.fullmatch(text.strip())
     return None if found is None else found[1]
 
 
 def decimal_mark(text: str) -> str | None:
-    """The mark that the number shows to be decimal, as 1234,5 and 0.250 do; None if it does not."""
+    """The decimal mark, if the number reveals it, as 1234,5 and 0.250 do; otherwise None."""
     spelled = plain_text(text)
     if _DECIMAL_POINT.fullmatch(spelled):
         return "."
@@ -202,7 +202,7 @@ def _mark_of(
 
 
 def _with_point(text: str, mark: str | None) -> str:
-    """A number with a decimal point, and without marks between thousands where they are clear."""
+    """Normalise a number: a decimal point, and no unambiguous thousands separators."""
     swapped = text.translate(_SWAP) if mark == "," else text
     found = _GROUPED.fullmatch(swapped)
     if found and (mark is not None or found[1] != ","):

@@ -43,7 +43,7 @@ TIME_UNITS: Final[Mapping[str, Decimal | None]] = {
     "nanoseconds": Decimal("0.001"),
     "utc": None,
 }
-"""Microseconds of each unit that a column may state; None: the numbers decide."""
+"""Microseconds in each unit that a column may state. None means: infer it from the numbers."""
 
 TIME_NAMES: Final = (
     "timestamp", "time", "datetime", "ts", "created at", "created",
@@ -52,7 +52,7 @@ TIME_NAMES: Final = (
 """The names that logs and monitoring tools give the column of times."""
 
 DATE: Final = Column("date", ("date", "day", "datum"), is_required=False)
-"""The dates of a table whose times have none."""
+"""The separate date column of a table whose times have no date."""
 
 TIME_OF_DAY: Final = re.compile(r"\d\d?:\d\d")
 TIME_IN_DATE: Final = re.compile(r"[ T]+\d\d?:\d\d.*")
@@ -60,7 +60,7 @@ TIME_IN_DATE: Final = re.compile(r"[ T]+\d\d?:\d\d.*")
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_AS_DAY: Final = 25_569
-"""1 January 1970 as a spreadsheet counts days."""
+"""The spreadsheet day number of 1 January 1970."""
 
 _SHOWN_DECIMALS: Final = 6
 _YEAR_DIGITS: Final = 4
@@ -76,7 +76,7 @@ MAX_HELD_ROWS: Final = 200_000
 
 _CACHED_TIMES: Final = 100_000
 
-# Days of the years 2009 to 2069. Seconds since the start of a trace can be as large, but hardly
+# Spreadsheet day numbers for 2009 to 2069. Elapsed seconds can be in this range too, but rarely
 # have as many decimals as a spreadsheet shows (5) or stores (10 and more).
 _DAY_NUMBER: Final = re.compile(r"(?:[45]\d|6[01])\d{3}[.,](?:\d{5}|\d{10,})")
 
@@ -96,7 +96,7 @@ _UTC: Final = re.compile(r"(?:Etc/)?(?:UTC|GMT|Z)?[+-]?[0:]*", re.IGNORECASE)
 
 
 class AmbiguousTime(TableRefused):
-    """A time has two readings. Another row may show which is right."""
+    """A time can be read in two ways. Another row may show which is right."""
 
 
 class TimeColumn:
@@ -154,7 +154,7 @@ class TimeColumn:
             number *= 1_000 if self._has_thousands(text, row) else 1
         if self._unit_us is None:
             self._unit_us = _unit_of(number, text)
-        # Compared before it is multiplied, because the number may be huge.
+        # Compare before multiplying, because the number may be huge.
         if not 0 <= number <= MAX_SECONDS * SECOND_US / self._unit_us:
             return self._checked(-1, text, row)
         at_us = int((number * self._unit_us).to_integral_value())
@@ -179,7 +179,7 @@ class TimeColumn:
         return True
 
     def _iso(self, spelled: str, text: str, row: int) -> str:
-        """A date with the day, the month or the year first, and any usual separator."""
+        """Convert a date in any usual order and with any usual separator to ISO format."""
         found = _OTHER.fullmatch(spelled)
         if found is None:
             rule = "is not YYYY-MM-DD HH:MM:SS or a Unix time"
@@ -331,7 +331,7 @@ def _as_iso(found: re.Match[str], date: tuple[str, int, int]) -> str:
 
 
 def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout) -> list[date]:
-    """The day of each (row, text). A later one may show the order of day and month."""
+    """Parse the day of each (row, text). A later date may reveal the order of day and month."""
     times = TimeColumn("date", separator=separator, layout=layout)
 
     def parse(row: int, text: str) -> date:
@@ -343,7 +343,7 @@ def parse_days(cells: Sequence[tuple[int, str]], separator: str, layout: Layout)
         elif ":" not in text and not re.fullmatch(r"[\d]+(?:[.,][\dE+]+)?", text):
             text += " 00:00"
         elif ":" in text:
-            # The day is the one that the file states, in whatever zone.
+            # Keep the day that the file states, without converting time zones.
             text = re.sub(r"(?<=:\d\d) ?[+-]\d\d:?\d\d$", "", text)
         return (_EPOCH + times.parse(text, row) * _MICROSECOND).date()
 

@@ -33,7 +33,7 @@ _OTHER_FORMATS: Final = {
 }
 
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.')
-"""Parts of a number format that Excel shows as they are."""
+"""Matches the literal parts of an Excel number format."""
 
 _CURRENCY: Final = re.compile(r"[€£¥₹₩₽]|\b[A-Z]{3}\b|\b[A-Z]{1,2}\$")
 
@@ -44,10 +44,9 @@ _SPREADSHEET_DIGITS: Final = 15
 def workbook_sheets(
     file: IO[bytes], columns: Sequence[Column], layout: Layout
 ) -> Iterator[dict[str, Iterator[str]]]:
-    """The lines of the sheets that have `columns`, by title; at least one. A line is a row.
+    """The CSV lines of each sheet that has `columns`, by title. There is at least one sheet.
 
-    Raises:
-        TableRefused: The file is no .xlsx workbook, too large or damaged.
+    Raises TableRefused if the file is not an .xlsx workbook, is too large, or is damaged.
     """
     # Imported here because most tables are CSV.
     from openpyxl import load_workbook
@@ -99,7 +98,7 @@ def _check(file: IO[bytes]) -> None:
 
 
 def _sheets(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> list[Any]:
-    """The sheets that have the columns. Without one, those with the most similar header."""
+    """The sheets that have the columns; if there are none, those with the most similar header."""
     sheets: list[Any] = [
         sheet for sheet in workbook.worksheets if layout.sheet in (None, sheet.title.strip())
     ]
@@ -128,7 +127,7 @@ def _lines(sheet: Any, decimal_mark: str, shows_currency: bool = False) -> Itera
             # Empty cells at the end of a row are not stored.
             width = max(width, len(cells))
             if len(cells) == width == 1 and isinstance(cells[0].value, str):
-                # A CSV file that was opened as a single column.
+                # The sheet is a CSV file that a spreadsheet opened as a single column.
                 yield f"{cells[0].value}\n"
             else:
                 texts = [_text(cell, decimal_mark, shows_currency) for cell in cells]

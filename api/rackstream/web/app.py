@@ -79,7 +79,7 @@ from rackstream.web.operator_page import DueCallReader
 from rackstream.web.overviews import Overviews
 from rackstream.web.statements import StatementService
 
-# A path is compared with each route in turn, so the most visited pages are first.
+# Routes are matched in order, so the most visited pages come first.
 ROUTES: Final = (
     front_page.routes,
     cluster_pages.routes,

@@ -73,9 +73,8 @@ async def get_cluster(request: Request, cluster_id: str, hours: str = "") -> Res
 
 @routes.page("/cluster/{cluster_id}/offering")
 async def offering_page(request: Request, cluster_id: str) -> Response:
-    """An offering, with the form to subscribe. A page that has sent a transaction asks for the
-    figures `since` its block.
-    """
+    """Show an offering and the form to subscribe. After a transaction, the page requests the
+    figures `since` its block."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number = parse_id(cluster_id)
@@ -99,7 +98,7 @@ async def offering_page(request: Request, cluster_id: str) -> Response:
 
 @routes.page("/cluster/{cluster_id}/documents/{digest}")
 async def get_document(request: Request, cluster_id: str, digest: str) -> Response:
-    """A file that matches the chain. It is a download, because it could be a hostile web page."""
+    """Serve a document that matches its hash. It is a download, since it could be hostile HTML."""
     site, number = site_of(request), parse_id(cluster_id)
     reading = await site.get(ChainReader).latest()
     offering = await site.get(OfferingCache).offering(reading, number)

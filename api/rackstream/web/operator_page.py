@@ -24,7 +24,7 @@ from rackstream.kit.web.filters import moment
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
 
 LATE_SECONDS: Final = 1_800
-"""Reporters agree on an hour within this time after its end."""
+"""The time after an hour's end within which reporters normally agree on it."""
 
 _MAX_EPOCHS: Final = 64
 

@@ -204,8 +204,8 @@ async def get_outcome(
     sender: str = "",
     nonce: int = 0,
 ) -> Response:
-    """The result of the call `data` to the contract `to`, for which a wallet returned `tx_hash`
-    after the block `since`. While it is pending, the answer has only the next `since`."""
+    """Report the result of a call (`to`, `data`) for which a wallet returned `tx_hash` after the
+    block `since`. While the call is pending, the answer has only the next `since`."""
     platform = site_of(request).platform
     client, since = platform.client, since_block(request)
     call = await _parse_call(
@@ -253,8 +253,8 @@ async def get_obstacle(request: Request, address: str, calls: str) -> Response:
 async def _is_cancelled(
     client: ChainClient, sender: Address, nonce: int, since: int, last: int
 ) -> bool:
-    """Whether a block after `since` has the empty transaction to itself with which a wallet
-    cancels. Any other use of the nonce proves nothing: the call may still be waiting behind it."""
+    """Whether the wallet cancelled after block `since`, with an empty transaction to itself. Any
+    other use of the nonce proves nothing: the call may still be queued behind it."""
     if await client.nonce_of(sender, last) <= nonce:
         return False
     while since + 1 < last:
@@ -308,7 +308,7 @@ def _decode(data: str) -> tuple[str, str, dict[str, Any]]:
 async def _describe(
     platform: Platform, call: Call, events: Sequence[DecodedEvent], receipt: Receipt
 ) -> str | None:
-    """The account's own events in words. A bundle can also contain those of other accounts."""
+    """Describe the account's own events. A bundle can also contain those of other accounts."""
     logs = [event.log for event in events]
     match call.contract.abi.name:
         case "ClusterShare" if events[0].name == "DelegateChanged":
@@ -351,7 +351,7 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """The events of `own`'s loan, with deferred payments to its lender; only `own` for an offer."""
+    """The events of `own`'s loan, including deferred payments. For an offer, only `own`."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}

@@ -85,9 +85,8 @@ async def get_portfolio_form(request: Request, address: str | None = None) -> Re
 
 @routes.page("/portfolio/{address}")
 async def get_portfolio(request: Request, address: str, currency: str = "") -> Response:
-    """An account's notices, holdings and income. A page that has sent a transaction asks for the
-    figures `since` its block.
-    """
+    """Show an account's notices, holdings and income. After a transaction, the page requests the
+    figures `since` its block."""
     site = site_of(request)
     owner = parse_address(address, "address")
     reading = await site.get(ChainReader).since(since_block(request))

@@ -30,7 +30,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
         from rackstream.kit.cli.failures import reported
 
         with reported():
-            # Given a WebSocket, ape would choose a public node for HTTP by itself.
+            # For a WebSocket URL, ape would silently choose a public node for HTTP.
             for option, value in zip(["", *args], args, strict=False):
                 if "://" in value and "--network" in (option, value.partition("=")[0]):
                     scheme, _, rest = value.partition("://")

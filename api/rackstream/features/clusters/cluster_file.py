@@ -55,7 +55,7 @@ SPEC_FIELDS = (*TEXT_FIELDS, *ROOT_FIELDS, "gpuCount", *SPEC_TERMS)
 FIELD_OF_KEY = {name: name for name in SPEC_FIELDS} | {
     term.key: name for name, term in SPEC_TERMS.items()
 }
-"""Each key of `[spec]`, with the contract's field that it sets."""
+"""Maps each key of `[spec]` to the contract's field that it sets."""
 
 _TOP_KEYS = frozenset(
     {
@@ -189,10 +189,8 @@ def read(path: Path | None, changes: Sequence[str] = (), *, needs_gpus: bool = T
 def parse(
     document: Mapping[str, Any], folder: Path, problems: Problems, *, needs_gpus: bool = True
 ) -> ClusterFile | None:
-    """The cluster in a table whose file names are relative to `folder`; None if there are problems.
-
-    Without `needs_gpus`, the manifest may be left out.
-    """
+    """Parse a cluster from a table; None if there are problems. File names are relative to
+    `folder`. The manifest is required only if `needs_gpus`."""
     check = problems.check
     given = check(as_table, document.get("spec", {}), "spec") or {}
     _check_keys(document, given, problems)

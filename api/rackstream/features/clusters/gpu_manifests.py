@@ -60,7 +60,7 @@ def submit(
 
 
 def _send(url: str, gpus: GpuSet, earlier: GpuSet | None) -> httpx.Response:
-    """Try the shortest form first. Returns the last answer."""
+    """Send the manifest, trying the most compact form first. Returns the last answer."""
     path = f"/v1/clusters/{gpus.cluster_id}/gpus"
     with httpx.Client(verify=tls_context()) as client:
         if earlier is not None:

@@ -13,8 +13,8 @@ from typing import Final
 
 @dataclass(frozen=True)
 class GpuModel:
-    """`dollars` is the price of one GPU with its part of the server, `rent_cents` what an hour of
-    it sells for."""
+    """A GPU model's defaults. `dollars` is the price of one GPU with its part of the server, and
+    `rent_cents` the price of a GPU-hour."""
 
     name: str
     max_watts: int
@@ -40,7 +40,7 @@ _MODELS: Final = {
     "3090": GpuModel("RTX-3090", 350, 25, 1_200, 20),
     "MI300X": GpuModel("MI300X", 750, 130, 25_000, 200),
 }
-"""GPU models by the words that identify them. The first match counts."""
+"""GPU models by the words that identify them. The first match wins."""
 
 KNOWN_NAMES: Final = tuple(model.name for model in _MODELS.values())
 
@@ -52,6 +52,6 @@ def find_gpu_model(name: str) -> GpuModel | None:
 
 
 def gpu_model_or_guess(name: str) -> GpuModel:
-    """The known model, or one of this name with the figures of a mid-range GPU."""
+    """Look up a GPU model. An unknown one gets the figures of a mid-range GPU."""
     printable = re.sub(r"[^ -~]", "", name).strip()[:31]
     return find_gpu_model(name) or GpuModel(printable or "GPU", 300, 30, 5_000, 50)

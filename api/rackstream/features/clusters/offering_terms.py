@@ -37,7 +37,7 @@ DAY: Final = 86_400
 BPS: Final = 10_000
 
 ALLOTMENT_SECONDS: Final = 7 * DAY
-"""This and the limits below are those of Offering.sol, Vehicle.sol and Facility.sol."""
+"""This constant and those below mirror Offering.sol, Vehicle.sol and Facility.sol."""
 MAX_OPEN_SECONDS: Final = 365 * DAY
 MAX_DELIVERY_SECONDS: Final = 3 * 365 * DAY
 DEFAULT_TEST_EPOCHS: Final = 168
@@ -46,7 +46,7 @@ MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
 DEFAULT_SHORTEST_TERM: Final = 36
 ANY_PAYMENT_BPS: Final = 2 * BPS
-"""More than any period of any loan needs. Facilities before release 0.5.0 have no lower limit."""
+"""A payment limit that no loan can reach. Facilities before release 0.5.0 have no other."""
 
 SPARE_SYMBOL: Final = "REFI"
 """The symbol of a spare facility begins with this. Nothing else on chain marks it."""
@@ -196,7 +196,7 @@ class LoanLimits:
 
     @property
     def max_payment_usd6(self) -> int:
-        """The most that falls due in 30 days. The contract rounds its check down."""
+        """The largest payment due in 30 days. The contract rounds down when it checks this."""
         return -(-self.principal_usd6 * (self.payment_bps + 1) // BPS)
 
     def __str__(self) -> str:

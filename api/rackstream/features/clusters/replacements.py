@@ -34,11 +34,11 @@ def read(path: Path) -> list[tuple[str, str]]:
 
 
 def outstanding(pairs: Sequence[tuple[str, str]], gpus: GpuSet) -> list[tuple[str, str]]:
-    """The replacements that the manifest lacks.
+    """The replacements that the manifest does not have yet.
 
     A GPU can be replaced several times, and a repaired one can return in another place. So the
-    longest beginning of the list that agrees with the manifest counts as done. Later pairs are done
-    if only their new GPU is in the manifest and no other of them names either GPU.
+    longest prefix of the list that agrees with the manifest counts as done. A later pair is done if
+    only its new GPU is in the manifest, and no other later pair names either GPU.
     """
 
     def is_listed(uuid: str) -> bool:

@@ -1,4 +1,4 @@
-"""Works out a change of a cluster's specification, such as after a broken GPU was replaced."""
+"""Computes a change of a cluster's specification, such as after a broken GPU was replaced."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Change:
         return True
 
     def describe(self, verb: str = "changes") -> list[str]:
-        """The start of the change, then a line for each field."""
+        """Describe the change: its start, then a line for each field."""
         start = utc(epoch_start(self.from_epoch))
         return [
             f"cluster {self.cluster_id} {verb} from {start} on:",
@@ -139,7 +139,7 @@ async def prepare(
         before, first = known.before, known.from_epoch
     else:
         before = await spec_at(platform, cluster_id, UINT32_MAX)
-        # The GPUs' root has no influence on the notice.
+        # The GPUs' root does not affect the notice period.
         count = {} if gpus is None else {"gpuCount": len(gpus)}
         now = await platform.now()
         earliest = await _earliest_epoch(platform, cluster_id, {**before, **count, **fields})
@@ -176,7 +176,7 @@ async def prepare(
 def _replace(
     gpus: GpuSet, pairs: Sequence[tuple[str, str]], from_epoch: Epoch, registered: bytes
 ) -> GpuSet:
-    """The manifest with other GPUs in the place of broken ones, in service from `from_epoch` on."""
+    """The manifest in which new GPUs replace broken ones from `from_epoch` on."""
     records = {gpu.uuid: gpu for gpu in gpus}
     if gpus.root != registered:
         raise Incoherent(

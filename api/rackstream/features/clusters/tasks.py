@@ -64,7 +64,7 @@ class SpecTasks(TaskFinder):
     async def _backlog(self, cluster_id: int, block: Block) -> list[int]:
         """The first epochs of the specifications after the Waterfall's checkpoint, ascending."""
         try:
-            # No view returns the checkpoint, but this refusal names it.
+            # No view returns the checkpoint, so read it from this call's revert data.
             await self.platform.waterfall.read_all("advanceCosts", cluster_id, 0)
         except ContractReverted as refusal:
             if refusal.name == "Waterfall_NoCostsToAdvance":

@@ -26,7 +26,7 @@ _NO_YARDSTICK: Final = (
 
 
 class IncomeCheckAnswer(Model):
-    """The income of some days, set against the value of their busy GPU-hours. If no days were
+    """The income of a period, compared with the value of its busy GPU-hours. If no days were
     compared, the times are null and the sums are 0."""
 
     result: Result = Field(description="`low` is below 60 %. `unchecked` is not a pass.")

@@ -95,7 +95,7 @@ class PayerReader:
             holders = offices[_OFFICES[event.fields["roleId"] >> 32]]
             holders[:] = [account for account in holders if account != event.fields["account"]]
             holders += [event.fields["account"]] if event.name == "RoleGranted" else []
-        # An officer stays related after it has left its office.
+        # A former officer still counts as related.
         officers = {event.fields["account"] for event in grants}.union(*issuer.values())
         relations = relations_of(declared)
         first = Epoch(first or now)

@@ -29,8 +29,8 @@ def read_statement(
     machines: Collection[int] = (),
     choices: Choices = NO_CHOICES,
 ) -> tuple[list[Line], Summary]:
-    """The lines that bring money, and how the file was read. `machines` are the cluster's at
-    Vast.ai. Raises InvalidInput."""
+    """Read the lines of income, and a summary of how the file was read. `machines` are the
+    cluster's machine ids at Vast.ai. Raises InvalidInput."""
     required = required_columns()
     named = {key: name for key, name in layout.columns.items() if key in REQUIRED}
     finding = replace(layout, columns=named)

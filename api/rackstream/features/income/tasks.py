@@ -60,7 +60,7 @@ class DistributionTasks(TaskFinder):
             return None
         text = f"Distribute the income of cluster {cluster_id}."
         step = self._waterfall.step("distribute", cluster_id, text=text)
-        # Reports release money from the escrow, which moves even without new income.
+        # Reports release money from the escrow, so there can be work without new income.
         for_holders = await self.context.simulate(step)
         if for_holders is None or max(state.undistributed, for_holders) < self.context.min_usd6:
             return None

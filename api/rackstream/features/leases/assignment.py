@@ -60,10 +60,10 @@ async def checked_gpus(
 
 
 def _taken(lease: GpuLease, from_epoch: Epoch, others: Iterable[GpuLease]) -> dict[GpuId, GpuLease]:
-    """The GPUs that other leases have in any of the lease's hours from `from_epoch` on."""
+    """The GPUs that other leases use in any of this lease's hours from `from_epoch` on."""
     taken: dict[GpuId, GpuLease] = {}
     for other in others:
-        # No placement begins later than the next hour, or its lease's first.
+        # A placement starts by the next hour or its lease's first, so one check is enough.
         first_shared = max(from_epoch, other.from_epoch)
         placement = other.placement_in(first_shared)
         if other.lease_id != lease.lease_id and placement and lease.covers(first_shared):

@@ -293,7 +293,7 @@ async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bo
     else:
         plan_next = partial(plans.plan_settlement, platform, sender, lease_id, reporter)
         await run.send(await plan_next())
-        # A statement has a limited number of hours. Later ones can wait for their quorum.
+        # A statement covers a limited number of hours. Later hours may lack a quorum yet.
         with suppress(NoStatement):
             while (plan := await plan_next()).steps:
                 await run.send(plan)
@@ -304,7 +304,7 @@ async def settle(run: Run, lease_id: int, reporter: tuple[str, ...], overdue: bo
     try:
         sent = await run.send(await plans.plan_rent_payout(platform, sender, before.cluster_id))
     except ContractReverted as revert:
-        # A keeper can pass the rent at any moment.
+        # A keeper may already have passed the rent on.
         if revert.name != "Leases_NothingDue":
             raise
     else:

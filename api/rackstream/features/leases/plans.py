@@ -166,7 +166,7 @@ async def plan_assignment(
     host: str | None = None,
 ) -> Plan:
     """Serve a lease with these GPUs from the next hour on; see `assignment.checked_gpus`. Without
-    `host`, it stays as it is. The plan has terms only if GPUs are missing."""
+    `host`, the host is unchanged. The plan has terms only if GPUs are missing."""
     lease = (await read_book(platform)).lease(lease_id)
     if host is None:
         if not lease.placements:
@@ -192,7 +192,7 @@ async def plan_transfer(platform: Platform, sender: Address, lease_id: int, to: 
 
 
 async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
-    """End a lease with the running hour, or without a fee with its retired cluster's last hour."""
+    """End a lease after the current hour or, without a fee, when its cluster retires."""
     lease = (await read_book(platform)).lease(lease_id)
     _, last_epoch = await platform.registry.epoch_range(lease.cluster_id)
     until = max((last_epoch or epoch_at(await platform.now())) + 1, lease.from_epoch)
@@ -244,7 +244,7 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """The next hour. If that is about to begin, the one after it, unless the offer is too short."""
+    """The default start: the next hour, or the one after if time is short and the offer allows."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

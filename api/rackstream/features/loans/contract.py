@@ -11,7 +11,7 @@ from rackstream.chain.contracts import At, Contract
 from rackstream.types import Address
 
 MIN_DEFAULT_USD6: Final = 10_000_000
-"""Auction.MIN_DEFAULT_USD6: a smaller debt counts as sound."""
+"""Auction.MIN_DEFAULT_USD6: a loan with a smaller debt is never in default."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,9 +91,8 @@ class Facility(Contract):
         return int(amount), LendingLimit(limit)
 
     async def min_mint(self, *, block: At = "latest") -> int:
-        """The fewest vault shares that a deposit brings. The first deposit brings one for each 10⁻⁶
-        dollars.
-        """
+        """The minimum number of vault shares that a deposit must buy. The first deposit gets one
+        for each 10⁻⁶ dollars."""
         return int(await self.read("minMint", block=block))
 
     async def balance_of(self, lender: Address, *, block: At = "latest") -> int:

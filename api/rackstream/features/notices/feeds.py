@@ -88,7 +88,7 @@ class Feed:
             day = (notice.since if notice.kind in _PAST else None) or self.now
             end = day - day % SECONDS_A_DAY + SECONDS_A_DAY
             yield f"DTSTART;VALUE=DATE:{_time(day):%Y%m%d}"
-        # Calendars move an event only if this has grown. Events move only to later times.
+        # Calendars move an event only if this number grows. Events only move to later times.
         yield f"SEQUENCE:{min(-(-end // 60), 2**31 - 1)}"
         yield from (f"SUMMARY:{title}", f"DESCRIPTION:{self._content(notice).translate(_ESCAPES)}")
         yield from (f"URL:{self.origin}{notice.action.path}", "TRANSP:TRANSPARENT")

@@ -39,7 +39,7 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
     "reserve_share_bps": ("the reserve’s part of the income", lambda bps: percent(bps, BPS)),
     "reserve_target_usd6": ("the reserve’s target", price),
 }
-"""The fields of a specification whose rise leaves less for holders, with their format."""
+"""The specification's fields that reduce the holders' income if they rise, with their formats."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
 """A notice of the first kind is dropped if there is one of the second kind."""
@@ -55,7 +55,7 @@ def without_superseded(notices: Sequence[Notice]) -> list[Notice]:
 
 
 def warn_state(cluster: ClusterReading) -> Iterator[Notice]:
-    """The cluster's status, and the state of its figures."""
+    """Notices about the cluster's status, and about stale or disputed figures."""
     status, reports = cluster.registered.status, cluster.reports
     action = _see(cluster.id, "See the cluster", "", "cluster view")
     if status is ClusterStatus.RETIRED:
@@ -171,7 +171,7 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
     for rank, loan in enumerate(reading.loans, start=1):
         terms = loan.state.terms
         since = (now - loan.late_seconds) // EPOCH_SECONDS * EPOCH_SECONDS
-        # Each payment moves `since`. A loan that is late again a period later gets a new id.
+        # Each payment changes `since`. The id changes only if the loan is late a period later.
         key = f"{rank}-{(now - loan.late_seconds - loan.state.starts_at) // PERIOD_SECONDS}"
         ends = since + terms.grace_seconds
         if loan.is_in_default:
@@ -226,7 +226,7 @@ def warn_calls(
 
 
 def warn_votes(votes: Votes, now: int) -> Iterator[Notice]:
-    """The open proposals, and the objections that are due. A proposal's key is its short id."""
+    """Notices of open proposals and due objections. A proposal's key is its short id."""
     cluster_id = votes.seat.cluster_id
     for proposal in votes.proposals:
         key, page = short_id(proposal.id), f"/votes#proposal{proposal.hex_id[2:18]}"
@@ -280,7 +280,7 @@ def warn_sale(cluster: ClusterReading, sale: Sale, now: int) -> Iterator[Notice]
 
 
 def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
-    """The state of a wallet's highest bid in a running auction."""
+    """A notice that a wallet leads a running auction, or is outbid."""
     rank = next((rank for rank, bid in enumerate(sale.bids) if bid.bidder == bidder), None)
     if sale.lot is None or rank is None:
         return

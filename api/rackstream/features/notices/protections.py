@@ -40,7 +40,7 @@ class Protection:
     text: str
 
     def term(self, cluster_id: int) -> str:
-        """The answer as a term of a plan, in the form that `Review` sorts."""
+        """Format the protection as a term of a plan, in the form that `Review` sorts."""
         return f"{self.standing.capitalize()}: Cluster {cluster_id}: {self.title}. {self.text}"
 
 
@@ -76,7 +76,7 @@ def assess_rights(offering: OfferingReading | None, party: Party) -> Protection:
 
 
 def assess_unbuilt(offering: OfferingReading | None) -> Protection:
-    """The answer about income before the cluster is live."""
+    """Assess the income of a cluster that is not live yet."""
     text = "No income is measured."
     if offering and (bps := offering.terms.on_order_bps):
         text = f"The supplier gets {bps / 100:g} % in advance, which can be lost."
@@ -84,7 +84,7 @@ def assess_unbuilt(offering: OfferingReading | None) -> Protection:
 
 
 def assess_income(check: IncomeCheck | None) -> Protection:
-    """The answer about a live cluster's income. `check` is None while payments are being read."""
+    """Assess a live cluster's income. `check` is None while payments are being read."""
     if check and check.result is Result.MATCHES:
         text = "It is near what the GPUs’ work is worth."
         return Protection("income", Standing.PROTECTED, "Income matches busy hours", text)
@@ -115,7 +115,7 @@ def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool)
 def assess_exit(
     offering: OfferingReading | None, party: Party, lock_ups: Sequence[int], *, awaits_gpus: bool
 ) -> Protection:
-    """The answer about getting out. `lock_ups` has the Unix second at which each lock-up ends."""
+    """Assess whether the party can exit. `lock_ups` has the Unix second at which each ends."""
     if party == "lenders":
         title, text = "No early withdrawal", "Income repays you over the loan’s whole term."
     elif lock_ups:

@@ -83,7 +83,7 @@ class NoticeReader:
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
             if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
-                # That notice says the same, with the figures.
+                # The notice already covers the income, with figures.
                 found = [check for check in found if check.topic != "income"]
             terms += [*(item.term for item in notices), *(item.term(cluster_id) for item in found)]
         return terms
@@ -215,7 +215,7 @@ class NoticeReader:
         platform, found = self._platform, {}
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):
-            # It is 0 once the operation is executed, cancelled or expired.
+            # The schedule is 0 once the operation is executed, cancelled or expired.
             at = await platform.authority.read("getSchedule", operation, block=block.number)
             if at and not await is_issuer_fixed(platform, cluster_id, block.number):
                 found[cluster_id] = at

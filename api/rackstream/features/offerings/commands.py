@@ -341,7 +341,7 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
         result = "passed" if passed else "failed; the next one has begun"
         run.say(f"acceptance test: {result}", hasPassed=passed)
     found = await read_offering(platform, cluster_id)
-    # With no test to report and nothing due, the contract's refusal gives the reason.
+    # If there is no test and nothing is due, the contract's refusal explains why.
     if found.releasable_usd6 or not (test.steps or test.note):
         sent = await run.send(await plans.pay_supplier(*arguments, pay_old_payee=pay_old_payee))
         paid = sent.events(platform.contract("Offering"), "MoneyReleased")[0].fields["amountUsd6"]

@@ -60,7 +60,7 @@ _PARALLEL_CALLS: Final = 16
 _MIN_COVERAGE_BPS: Final = 12_000
 
 _CORE: Final = ("Authority", "ClusterRegistry", "IdentityRegistry", "MetricsOracle", "Waterfall")
-"""The first fields of `VehicleSystem`, and of the struct that a Facility is created with."""
+"""The contracts in the first fields of `VehicleSystem`, and of a Facility's constructor struct."""
 
 _ADDRESS_BYTES: Final = 32
 """The size of an address in constructor arguments."""
@@ -241,8 +241,8 @@ async def require_genuine_facility(
 
 
 async def require_genuine_governance(platform: Platform, vehicle: Vehicle, cluster_id: int) -> None:
-    """Raise Conflict unless a Vehicle with a governor, and that governor, were created from their
-    release's creation code. The Vehicle's constructor created its Covenants and Auction."""
+    """Raise Conflict unless the Vehicle and its governor, if it has one, were created from their
+    release's code. That covers Covenants and Auction, which the Vehicle's constructor creates."""
     governance = await governance_of(vehicle)
     if governance is None or governance.governor is None:
         return
@@ -329,7 +329,7 @@ def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
 
 
 def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:
-    """The terms without those that the release cannot fix."""
+    """The terms, without those that this contract release does not support."""
     loans = tuple(replace(loan, payment_bps=ANY_PAYMENT_BPS) for loan in offering.loans)
     return replace(offering, loans=loans) if release.name in OLDER_RELEASES else offering
 

@@ -46,7 +46,7 @@ async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = 
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:
-    """Whether a dispute would hold up a test that must be evaluated by `deliverBy`."""
+    """Whether a dispute could delay a test that must be evaluated by `deliverBy`."""
     return not offering.has_vote and offering.awaits_gpus and offering.test_ends_with > 0
 
 

@@ -27,7 +27,7 @@ def pays_lost_wallets(platform: Platform) -> bool:
 
 
 async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> Step | None:
-    """The step that freezes the lost wallet to which the money of `account` would go.
+    """The step that freezes the lost wallet that would receive `account`'s money.
 
     None if that wallet is not lost, or was frozen for this reason before.
     """

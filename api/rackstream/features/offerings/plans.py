@@ -46,10 +46,10 @@ async def subscribe(
     *,
     in_all: bool = False,
 ) -> Plan:
-    """Pay for whole shares of `investor`, by default the sender. With `in_all`, `shares` includes
-    earlier subscriptions.
+    """Pay for whole shares of `investor`, by default the sender.
 
-    A holding rule that is in the way is named before the sender needs the money.
+    With `in_all`, `shares` includes earlier subscriptions. Holding rules are checked before the
+    sender's balance.
     """
     offering, investor = await _known(platform, cluster_id), investor or sender
     before = (await offering.subscription_of(cluster_id, investor, block=NEXT_BLOCK)).shares

@@ -205,7 +205,7 @@ class Figures:
     has_safeguards: bool = True
 
     def of(self, number: int) -> str:
-        """A sentence with the numbers that concern a promise; empty if none do."""
+        """A sentence with this cluster's numbers for a promise; empty if it has none."""
         high, low = (first_floor_up(book, self.hardware_usd6) for book in (self.hardware_usd6, 0))
         caps = (
             f"The caps are {price(self.max_tariff)} a kWh and {price(self.max_contracted_rate)} a"

@@ -63,7 +63,7 @@ async def _royalty_of(payments: InferencePayments, allocated: DecodedEvent) -> i
             break
         if event.fields.get("clusterId") != allocated.fields["clusterId"]:
             continue
-        # Any other event of the cluster ends the previous allocation.
+        # Any other event of the cluster marks the end of the previous allocation.
         royalty = royalty + event.fields["amountUsd6"] if event.name == "RoyaltyAllocated" else 0
     return royalty
 

@@ -41,7 +41,7 @@ _TIMEOUT: Final = httpx.Timeout(60.0, connect=5.0)
 _MAX_NUMBER: Final = 1_000_000_000
 
 _OLLAMA_TEMPLATE_TOKENS: Final = 128
-"""Room for a system prompt within the template, which cannot be measured without the model."""
+"""Tokens reserved for a system prompt in the template. Measuring it would load the model."""
 
 _TOOL: Final = {"type": "function", "function": {"name": "f", "description": "", "parameters": {}}}
 
@@ -131,7 +131,7 @@ def discover(url: str, api_key: str | None = None) -> ModelServer:
             return await _discover(base, asker(http, base, headers))
 
     base = server_url(url)
-    # In a thread, because the caller's may be running an event loop.
+    # Use a thread, because the caller's thread may be running an event loop.
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(asyncio.run, run()).result()
 

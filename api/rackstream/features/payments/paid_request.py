@@ -31,7 +31,7 @@ RECIPIENTS: Final = {
     "credit": (Place.CREDIT,),
     "underway": (Place.DUE, Place.PENDING, Place.UNSWEPT, Place.DEFERRED, Place.UNDISTRIBUTED),
 }
-"""The places of a trace, grouped by whose money is there."""
+"""The places in a payment's trace, grouped by the owner of the money."""
 
 LISTED_HOLDERS: Final = 50
 
@@ -89,7 +89,7 @@ class PaidRequest:
 
     @property
     def listed(self) -> tuple[list[Part], list[Part]]:
-        """The parts to list, and the smallest holders' parts, which the page adds up."""
+        """The parts to list singly, and the smallest holders' parts, which the page sums up."""
         holders = [part for part in self.trace.parts if part.place is Place.HOLDER]
         holders.sort(key=lambda part: (self.is_visitors(part), part.amount), reverse=True)
         others = [part for part in self.trace.parts if part.place is not Place.HOLDER]

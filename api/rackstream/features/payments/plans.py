@@ -38,7 +38,7 @@ async def deposit(
     try:
         approval = await platform.approval(sender, payments, usd6)
     except InsufficientFunds as lack:
-        # Somebody who repeats an interrupted deposit must not conclude that it failed.
+        # Report an earlier deposit, so that a user who retries does not think it failed.
         text = ". ".join(filter(None, (lack.message, done_before)))
         raise InsufficientFunds(text, value=usd6, limit=lack.limit) from None
     return Plan.of(
@@ -74,7 +74,7 @@ async def _withdrawal_rule(payments: InferencePayments) -> str:
 
 
 async def release_locks(platform: Platform, sender: Address, payer: Address | None = None) -> Plan:
-    """Return the rest of a payer's expired locks to its balance. Anybody can send this."""
+    """Return the unspent part of a payer's expired locks to its balance. Anybody can send this."""
     payments, payer, now = platform.get(InferencePayments), payer or sender, await platform.now()
     steps = [
         payments.step(

@@ -38,7 +38,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """A payer's money for inference. The times are 0 without a request for a withdrawal."""
+    """A payer's money for inference. The times are 0 unless a withdrawal is requested."""
 
     payer: Address
     balance_usd6: int

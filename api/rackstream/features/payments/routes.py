@@ -45,7 +45,7 @@ MAX_FORM_BYTES: Final = 1_048_576
 
 CHAT_BUDGET_USD6: Final = UNIT
 CHAT_DAYS: Final = 7
-"""The chat's key stays in the browser, so it can spend little and expires soon."""
+"""The lifetime of the chat's key. It is short, because the key stays in the browser."""
 
 MAX_KEY_DAYS: Final = 3_650
 
@@ -191,7 +191,7 @@ async def receipt_page(request: Request, receipt_id: str) -> Response:
 
 @routes.pages.post("/receipt")
 async def post_receipt(request: Request) -> Response:
-    """The page of a pasted receipt; the form again if something is wrong with it."""
+    """Show a pasted receipt, or the form again if the receipt is invalid."""
     site = site_of(request)
     receipt = statement = ""
     try:

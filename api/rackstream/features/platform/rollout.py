@@ -211,7 +211,7 @@ async def _role_calls(platform: Platform, holders: RoleHolders, window_seconds: 
     """The Authority's calls that set all missing roles."""
     calls, grants = [], []
     if window_seconds and not await has_roles(platform):
-        # The admin can set the window only before the function has its role.
+        # The admin can set the window only until the function is assigned to a role.
         window = platform.oracle.encode("setDisputeWindow", window_seconds)
         calls.append(platform.authority.encode("execute", platform.oracle.address, window))
     needs_notice = platform.deployment.find(OFFERING) is not None
@@ -236,7 +236,7 @@ async def _notice_calls(platform: Platform, registrar: Address) -> list[bytes]:
 
 
 async def _function_calls(platform: Platform, name: str, needed: Mapping[str, int]) -> list[bytes]:
-    """The calls that give functions of a contract the roles that they lack."""
+    """The calls that assign the missing roles to a contract's functions."""
     authority, address = platform.authority, platform.deployment.address_of(name)
     # A function's role can be set only once, so also set those that default to the admin.
     missing, is_new = defaultdict(list), not await has_roles(platform)

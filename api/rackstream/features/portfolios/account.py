@@ -207,7 +207,7 @@ class AccountReader:
     async def _share_loans(
         self, reading: BlockReader, owner: Address
     ) -> tuple[list[LoanPosition], list[LoanPosition]]:
-        """The loans that the account's investor took, and the open ones that the account gave."""
+        """The loans that the account's investor took, and the open loans that the account made."""
         block, cache = reading.block, self.share_loans
         book = await cache.book(block)
         # The wallet's own loans are known from events. Prefetch them and their clusters while the
@@ -250,7 +250,7 @@ class AccountReader:
 
 
 def _own(loans: Sequence[LoanPosition], owner: Address) -> list[LoanPosition]:
-    """The loans of this wallet, and of lost ones that it has replaced."""
+    """The loans of this wallet, and of the lost wallets that it has replaced."""
     return [loan for loan in loans if (loan.holder or loan.history.id.borrower) == owner]
 
 

@@ -77,8 +77,8 @@ def allocate(
     cap_usd6: int,
     spent: Mapping[ClusterProfile, int],
 ) -> dict[ClusterProfile, list[Take]]:
-    """The trades by cluster. With what is already `spent`, they cost at most the budget, and at
-    most the cap for each operator."""
+    """Choose the trades, by cluster. Together with the amounts already `spent`, they stay within
+    the budget and within the cap for each operator."""
     totals = Counter[tuple[str, object]]()
 
     def count(cluster: ClusterProfile, usd6: int) -> None:

@@ -25,7 +25,7 @@ _MAX_FOLLOWED: Final = 50
 _Events = tuple[DecodedEvent, ...]
 
 _Lenders = Groups[Address, Address, _Events]
-"""The facilities whose vault shares each account ever received, with its deposits."""
+"""For each account, the facilities whose vault shares it ever received, with its deposits."""
 
 _Bidders = Groups[Address, Address, None]
 """The Auctions in which each account ever bid."""
@@ -33,9 +33,11 @@ _Bidders = Groups[Address, Address, None]
 
 @dataclass(frozen=True, slots=True)
 class Investments:
-    """The clusters that an account subscribed to, and the facilities that it lent through, both by
-    cluster. `events` are its subscriptions, withdrawals, refunds and deposits, each with its
-    cluster and Unix second. `auctioned` are the clusters for which it has bid."""
+    """An account's subscriptions and the facilities that it lent to, both by cluster.
+
+    `events` are its subscriptions, withdrawals, refunds and deposits, each with its cluster and
+    Unix second. `auctioned` are the clusters for which it has bid.
+    """
 
     clusters: Sequence[ClusterId]
     facilities: Sequence[tuple[ClusterId, Address]]
@@ -60,7 +62,7 @@ class _Subscribers:
 
 
 class _EventsOfMany(FollowedEvents):
-    """The events of all `contracts`, which share an ABI. Add each before its first event."""
+    """Follows the events of `contracts` with one ABI. Add each contract before its first event."""
 
     def __init__(self, offering: Offering, abi: str, names: Sequence[str], start: int) -> None:
         super().__init__(offering, names, start)

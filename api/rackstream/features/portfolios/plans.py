@@ -46,10 +46,10 @@ MAX_PREMIUM_PERCENT: Final = 100_000
 OFFERS_A_CLUSTER: Final = 10
 
 _AVOIDED: Final = (Kind.DEFAULT, Kind.AUCTION, Kind.OBJECTION, Kind.FAILED_OFFERING)
-"""With these notices, book value says little about what a share will pay."""
+"""Clusters with these notices are skipped: their book value says little about their return."""
 
 _MIN_LIFE_SECONDS: Final = 600
-"""An offer that expires sooner could end while the buyer signs."""
+"""The minimum remaining life of an offer, so that it does not expire while the buyer signs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ class Proposal:
 
     @property
     def sufficient_cap_percent(self) -> int | None:
-        """The cap with which the plan's operators could get the whole amount, if it is higher."""
+        """The cap per operator that would allow spending the whole amount, if it is higher."""
         operators = {cluster.operators for cluster in self.takes}
         cap = -(-100 // len(operators)) if operators else 0
         return cap if cap > self.purchase.cap_percent else None
@@ -241,7 +241,7 @@ class PurchasePlanner:
     async def _supply(
         self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
-        """The cheapest offers of one cluster that the buyer can take, or why there are none."""
+        """The cheapest offers in one cluster that the buyer can take, or why there are none."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
         for notice in await self._reader.accounts.notices.read(reading, cluster.id):

@@ -124,9 +124,11 @@ def value_shares(
     bids: Sequence[Take],
     auction_usd6: int | None,
 ) -> Position:
-    """The shares and the subscription of a cluster. `book_usd6` is the value of a whole share, and
-    `bids` are the trades that would sell them. An auction would pay `auction_usd6` for each of the
-    others."""
+    """Value an account's shares and subscription in one cluster.
+
+    `book_usd6` is the value of a whole share, and `bids` are the trades that would sell the shares.
+    An auction would pay `auction_usd6` for each share that no bid takes.
+    """
     units = held_units(account)[cluster_id]
     rows = [row for row in account.page.rows if row.cluster.reading.id == cluster_id]
     loans = [loan for loan in account.own_loans if loan.history.id.cluster_id == cluster_id]
@@ -173,7 +175,7 @@ def value_shares(
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
-    """The part of a subscription that waits for GPUs, which book value does not count yet."""
+    """The part of a subscription that is paid for undelivered GPUs. Book value omits it."""
     offering = row.offering.reading
     if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
         return row.paid_usd6
@@ -184,7 +186,7 @@ def _on_order_down(row: SubscriptionRow) -> int:
 
 
 class Default(NamedTuple):
-    """A cluster in default: its debts by seniority, and what lenders would get for its hardware at
+    """A cluster in default: its debts by seniority, and the amounts that lenders would recover at
     the book value and at the leading bid."""
 
     debts_usd6: Mapping[Address, int]
@@ -243,7 +245,7 @@ def value_borrowing(account: AccountReading) -> Iterator[Position]:
 
 
 def value_lending(account: AccountReading, book: ShareLoanBook) -> Iterator[Position]:
-    """The loans that an account ever gave against shares, by cluster."""
+    """Value the loans that an account ever made against shares, by cluster."""
     lender, claimable = account.owner, {due.loan: due.usd6 for due in account.dues}
     loans = [book.loans[key] for key in book.parties.of(lender) if key.borrower != lender]
     for cluster_id in sorted({loan.id.cluster_id for loan in loans}):

@@ -31,12 +31,12 @@ _DATE: Final = Column(
 _RATE: Final = Column("rate", ("USD", "close", "price", "rate"))
 _SYMBOL: Final = Column("symbol", ("symbol", "pair"), is_required=False)
 _HEADERLESS: Final = re.compile(r"\ufeff?\d{10,16}(?:,[\d.]+){5}")
-"""Kraken's and Binance's candles: time, open, high, low, close, volume, and more."""
+"""Matches Kraken's and Binance's headerless candles: time, open, high, low, close, and more."""
 
 _CODE: Final = re.compile("[A-Z]{3,5}")
 _CODES: Final = {"BITCOIN": "BTC", "XBT": "BTC", "EURO": "EUR"}
 _MIN_RATE: Final = 1_000
-"""The smallest rate, in millionths. A smaller one would have too few digits."""
+"""The smallest accepted rate, in millionths. Below it, too few digits would remain."""
 
 
 def find_rates(currency: str | None, files: Sequence[Path], layout: str = "") -> DailyRates | None:
@@ -124,7 +124,7 @@ def _read(path: Path, code: str, layout: Layout) -> DailyRates | None:
 
 
 def _pair(text: str, code: str) -> tuple[str, str] | None:
-    """Base and quote, if the text names a pair of this currency and the dollar."""
+    """The base and quote currency, if the text names a pair of this currency and the dollar."""
     name, dollar = text.upper().replace("XBT", "BTC"), "USD[TC]?"
     for base, quote in ((code, dollar), (dollar, code)):
         if found := re.search(rf"(?<![A-Z])({base})[-_/ ]?({quote})(?![A-Z])", name):

@@ -36,7 +36,7 @@ PARALLEL: Final = 16
 
 
 _Members = Groups[int, Address, None]
-"""The accounts of each role, from events: the contract has no list."""
+"""The accounts of each role. They come from events, because the contract has no list."""
 
 
 @dataclass(frozen=True, slots=True)

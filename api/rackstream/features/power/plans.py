@@ -92,7 +92,7 @@ async def curtail(
 
 
 async def _estimate(platform: Platform, cluster_id: ClusterId, planned: Curtailment) -> list[str]:
-    """The energy saved at full load, and the refunds if the dearest leases are the ones to stop."""
+    """Estimate the energy saved at full load, and the refunds if the dearest leases stop."""
     spec, _ = await platform.registry.spec_at(cluster_id, planned.epochs.start)
     if planned.gpus > spec.gpu_count:
         raise OutOfRange("the number of GPUs", planned.gpus, 0, spec.gpu_count)

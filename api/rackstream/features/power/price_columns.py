@@ -56,7 +56,8 @@ _HUNDREDTHS: Final = frozenset(
     {"c", "ct", "cts", "gbx", "cent", "cents", "¢", "p", "öre", "øre", "ore", "rp"}
 )
 _CURRENCY: Final = re.compile(r"[A-Z]{3}|[Ee]ur|[€£¥\udc80\udca3]")
-"""Capitals only: GBp and USc are hundredths. The surrogates are € and £ in Windows' code page."""
+"""Matches a currency. Codes must be in capitals, since GBp and USc are hundredths. The surrogates
+are € and £ in Windows' code page."""
 
 _SIGNS: Final = (("eur", "€", "\udc80"), ("gbp", "£", "\udca3"), ("usd", "us$", "$"))
 _NO_DOLLARS: Final = (*_SIGNS[0], *_SIGNS[1], "chf", "czk", "dkk", "nok", "pln", "sek")
@@ -126,7 +127,7 @@ class PriceUnit:
         return bool(named) and not is_dollar and named.isdisjoint(self.signs)
 
     def dollars_a_kwh(self, usd_rate: int | None) -> Fraction:
-        """Dollars a kWh for a price of 1. Raises Incoherent if the rate is missing or wrong."""
+        """The factor that converts prices to $/kWh. Raises Incoherent for a missing or bad rate."""
         if self.money in _DOLLARS and usd_rate is None:
             usd_rate = UNIT
         if not usd_rate or (self.money == "usd" and usd_rate != UNIT):

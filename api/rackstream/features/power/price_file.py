@@ -30,7 +30,7 @@ MAX_DOLLARS_A_KWH: Final = 25
 """A limit above wholesale price caps. It shows that the comma in 8,512 ct/kWh is decimal."""
 
 _DISPATCH_SECONDS: Final = 300
-"""Markets dispatch every five minutes. NYISO adds prices between those times."""
+"""Markets dispatch every five minutes. NYISO also publishes prices between those times."""
 
 _NEGATIVE: Final = re.compile(r"[-−–]\s*(.+)|\((.+)\)|(.+)-")
 _DECIMAL_COMMA: Final = re.compile(r"\d+,\d{1,2}")
@@ -81,7 +81,7 @@ class PowerPrices:
         return means
 
     def describe(self, epochs: range) -> Iterator[str]:
-        """The first and the last of these hours: the price, and how a row of it was read."""
+        """Describe the first and the last of these hours: the price, and how its row was read."""
         hourly = self.hourly(epochs)
         for word, epoch in (("First", epochs[0]), ("Last", epochs[-1])):
             first, *others = sorted(time for time in self.by_time if self._epoch_of(time) == epoch)
@@ -110,7 +110,7 @@ class PowerPrices:
 
 
 def _step(times: Sequence[int]) -> int:
-    """The seconds of an interval. Extra times between those of a dispatch do not count."""
+    """The length of an interval in seconds, ignoring extra prices between dispatch times."""
     usual = Counter(later - time for time, later in pairwise(times)).most_common(1)
     grid = gcd(_DISPATCH_SECONDS, *(gap for gap, _ in usual if EPOCH_SECONDS % gap == 0))
     return gcd(EPOCH_SECONDS, *(time for time in times if time % grid == 0))

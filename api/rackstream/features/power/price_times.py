@@ -122,7 +122,7 @@ class PriceTimes:
 
     def _without_ranges(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
         """Replace ranges such as `00:00 - 01:00`, `00:00-01:00` and `00 - 01` by their starts."""
-        # 04:00-05:00 can be a time with an offset. Then the difference changes from row to row.
+        # 04:00-05:00 can also be a time with a UTC offset. Then the span varies from row to row.
         tight = filter(None, (_TIGHT_RANGE.search(cell.time) for cell in cells))
         lengths = Counter(
             60 * (int(found[3]) - int(found[1])) + int(found[4]) - int(found[2]) for found in tight
@@ -187,7 +187,7 @@ class PriceTimes:
         return False
 
     def _numbered(self, cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """The starts of a day's hours, 1 to 24 or 0 to 23, or of its periods, such as 1 to 48."""
+        """Convert numbered hours (1 to 24, 0 to 23) or periods (such as 1 to 48) to start times."""
         hours, marks = zip(*map(self._hour, cells), strict=True)
         # A day on which the clocks change has an hour more or less.
         counts = (n for n in _PERIODS_A_DAY if abs(max(hours) - n) <= n // 24)
@@ -234,7 +234,7 @@ class PriceTimes:
         return int(found[1]), bool(found[2])
 
     def _first_hour(self, hours: Sequence[int]) -> int:
-        """The number of the hour after midnight."""
+        """The number that the file gives to the first hour of a day."""
         if self._stamps is not None:
             return int(self._stamps == "end")
         if 0 in hours:
@@ -247,10 +247,10 @@ class PriceTimes:
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
-        """The Unix second of each hour of a complete day with 23 or 25 hours; otherwise nothing.
+        """The Unix second of each hour on a complete day of 23 or 25 hours; empty on other days.
 
-        Suppliers number such days in several ways, but always in order of time. The exception is
-        a 25th hour that stands for the repeated one; it shows by the place of its rows.
+        Suppliers number such days in several ways, but always in order of time. The exception is a
+        repeated hour that is numbered 25, which is recognised by the position of its rows.
         """
         if self._zone is None:
             return {}
@@ -319,6 +319,6 @@ class PriceTimes:
 
 
 def _zone_name(cell: TimeCells) -> str:
-    """The name after the time, or else the cell of the column of zones."""
+    """The zone's name: from behind the time, or else from the column of zones."""
     found = _ZONE_NAME.search(cell.time)
     return found[1] or found[2] if found else cell.zone

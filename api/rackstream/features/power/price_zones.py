@@ -19,7 +19,7 @@ _SYNONYMS: Final = {
     "MEZ": "CET", "MESZ": "CEST",
 }  # fmt: skip
 _ALL_YEAR: Final = frozenset({"CET", "EET"})
-"""Nord Pool writes CET in summer too, and means the local clock. MISO's EST is always UTC−5."""
+"""Abbreviations that mean local time all year, as in Nord Pool. MISO's EST is always UTC−5."""
 
 _PLACE: Final = re.compile(r"[A-Z]\w+(?:/[A-Z][\w+-]+)+")
 _SPELLED: Final = re.compile(r"(?<!Australian )([ECMP])[a-z]+ ([SDPE])[a-z]+ Time")

@@ -89,9 +89,9 @@ def kwh_with_cooling(energy_wh: int, spec: ClusterSpec) -> Fraction:
 async def read_bill(
     platform: Platform, cluster_id: int, prices: PowerPrices, epochs: range, surcharge_usd6: int
 ) -> PowerBill:
-    """The bill of those of `epochs` that are final. The surcharge is added to each kWh's price.
+    """Compute the bill for the final hours among `epochs`, with the surcharge added to each kWh.
 
-    Raises UnknownCluster, NotFound if no hour is final, TableRefused if one has no price.
+    Raises UnknownCluster, NotFound if no hour is final, TableRefused if an hour has no price.
     """
     await platform.cluster(cluster_id)
     metered_wh: dict[int, int] = {}

@@ -89,7 +89,7 @@ def describe_case(case: Case) -> Iterator[str]:
     bond = f", with a bond of {price(dispute.bond_usd6)}" if dispute.bond_usd6 else ""
     yield f"{subject}: {_STATES[dispute.state]} {dispute.challenger}{bond}"
     if statement := case.statement:
-        # In one line, so that a stranger's text cannot imitate the lines below.
+        # Keep it on one line, so that untrusted text cannot imitate the lines below.
         yield f"  statement of {statement.challenger}: {' '.join(statement.text.split())}"
     yield f"  posted:  {describe_figures(dispute.posted)}"
     if settlement := case.settlement:

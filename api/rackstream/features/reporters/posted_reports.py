@@ -56,7 +56,7 @@ def decode_call(transaction: Mapping[str, Any], root: Digest) -> PostedCall | No
 
 
 def signed_reports(call: PostedCall) -> list[SignedReport]:
-    """The report, once with each of its signatures."""
+    """One copy of the report for each of its signatures."""
     header, signatures = call.header, call.signatures
     return [
         SignedReport(

@@ -13,7 +13,7 @@ from rackstream.types import Address, Digest
 
 @dataclass(frozen=True, slots=True)
 class Operator:
-    """An operator's entry. `key` is None if it is not registered. It may withdraw its bond from
+    """A reporter's operator. `key` is None unless it is registered. It may withdraw its bond from
     `exit_at`."""
 
     address: Address
@@ -48,7 +48,7 @@ class DisputeState(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Dispute:
-    """A dispute of the figures `posted`. `bond_usd6` is the challenger's bond that it holds."""
+    """A dispute of the `posted` figures. `bond_usd6` is the challenger's bond, while it is held."""
 
     state: DisputeState
     challenger: Address

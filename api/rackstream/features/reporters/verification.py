@@ -154,8 +154,8 @@ async def verify(platform: Platform, report: Mapping[str, Any]) -> list[Check]:
 async def _transaction(
     platform: Platform, report: Mapping[str, Any], root: Digest
 ) -> Mapping[str, Any]:
-    """The transaction that the reporter names. Nodes index only recent transactions, so an old one
-    is found through its event."""
+    """Fetch the transaction that the reporter names. Nodes index only recent transactions, so an
+    old one is found through its event."""
     named = parse_digest((report.get("transaction") or {}).get("hash"), "transaction.hash")
     found = await platform.client.request("eth_getTransactionByHash", [to_hex(named)])
     return found or await posted_reports.posting_transaction(platform, root)
@@ -204,7 +204,7 @@ async def _check_counted(platform: Platform, bound: Binding, packed: int, from_b
 async def _check_signers(
     platform: Platform, root: Digest, transaction: Mapping[str, Any]
 ) -> list[Check]:
-    """Whether registered operators signed; no check if another contract posted the report."""
+    """Check that registered operators signed. Skipped if another contract posted the report."""
     call = posted_reports.decode_call(transaction, root)
     if call is None:
         return []

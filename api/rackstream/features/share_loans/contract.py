@@ -47,7 +47,7 @@ class LoanOffer(NamedTuple):
 
 
 class ShareLoanId(NamedTuple):
-    """A holder has at most one loan in a cluster at a time."""
+    """The id of a loan. A holder has at most one loan in a cluster at a time."""
 
     cluster_id: ClusterId
     borrower: Address

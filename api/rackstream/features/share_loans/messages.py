@@ -38,7 +38,7 @@ _SOURCES: Final = {
 
 
 class ShareLoanRefused(Conflict):
-    """The transaction would fail now. If other amounts would pass, `limit` has the nearest ones."""
+    """The transaction would fail now. `limit` has the nearest amounts that would pass, if any."""
 
     code = "share-loan-refused"
 
@@ -77,7 +77,7 @@ def describe_borrowing(offer: LoanOffer, amount_usd6: int, shares: int, debt_usd
 
 
 def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[str]:
-    """A warning if `left_usd6` remain of a loan that is called."""
+    """A warning that a partial repayment leaves `left_usd6` of a called loan unpaid."""
     if not left_usd6 or position.phase not in (LoanPhase.CALLED, LoanPhase.AUCTION):
         return []
     return [

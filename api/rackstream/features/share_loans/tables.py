@@ -19,7 +19,7 @@ ENTRIES_SHOWN: Final = 30
 
 def offers_table(cluster_id: int, offers: Sequence[FundedLoanOffer]) -> Table:
     table = table_of(f"Offers of loans in cluster {cluster_id}")
-    # An id that continues on the next line cannot be copied.
+    # Never wrap an id, because it could then not be copied.
     table.add_column("offer", no_wrap=True)
     numbers(table, "dollars", "a share", "a year")
     table.add_column("terms", overflow="fold")

@@ -52,7 +52,7 @@ async def admit(
         return Plan(note=f"{attestation.wallet} already has this attestation")
     text = f"Admit {attestation.wallet} as an investor."
     try:
-        # The contract checks the signature last, so this finds every other refusal.
+        # The contract checks the signature last, so this simulation finds all other refusals.
         await simulate(
             platform, [identity.step("attest", struct, provider, b"", text=text)], provider
         )
@@ -172,7 +172,7 @@ async def set_limits(
     if (limits := change.applied_to(base)) != base:
         text = f"Set the limits of cluster {cluster_id}: {messages.describe_limits(limits)}."
         steps.append(identity.step("scheduleLimits", share.address, astuple(limits), text=text))
-    # Admitting deletes the schedule of countries, so it comes first and the rest is scheduled anew.
+    # Admitting a country deletes the scheduled exclusions, so do it first and schedule them anew.
     excluded = {*rules.scheduled_countries, *change.excluded} - {*change.admitted}
     if change.excluded or change.admitted:
         for countries, is_excluded in ((change.admitted, False), (sorted(excluded), True)):

@@ -101,7 +101,7 @@ async def read_issued(platform: Platform, cluster_id: int) -> Counter[Address]:
 async def transfer_refusal(
     platform: Platform, cluster_id: int, owner: Address, to: Address, amount: int
 ) -> str | None:
-    """The contract's reason against a transfer; None if it is possible."""
+    """The contract's reason for refusing a transfer; None if it is possible."""
     await platform.cluster(cluster_id)
     reason: str = await platform.contract("HolderDesk").read(
         "whyNot", cluster_id, owner, to, amount, block=NEXT_BLOCK

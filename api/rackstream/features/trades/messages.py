@@ -25,8 +25,8 @@ BLOCKED: Final = "The stablecoin’s issuer has blocked the buyer or the seller.
 PAUSED: Final = "The stablecoin’s issuer has paused all payments."
 
 FAR_PERCENT: Final = 20
-"""A price that differs from the market by this much may be a typing error. An order takes no
-offer that is worse by more."""
+"""A price this far from the market may be a typing error, and triggers a warning. An order takes no
+offer that is further away."""
 
 REVERTS: Final[Reverts] = {
     "ShareMarket_Retired": RETIRED,
@@ -49,7 +49,7 @@ REVERTS: Final[Reverts] = {
 
 
 class TradeRefused(Conflict):
-    """The trade would fail now. If other quantities would pass, `limit` has the nearest ones."""
+    """The trade would fail now. `limit` has the nearest quantities that would pass, if any."""
 
     code = "trade-refused"
 

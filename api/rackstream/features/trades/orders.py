@@ -41,7 +41,7 @@ class Order:
     offer_id: str = ""
 
     def rest(self, takes: Sequence[Take]) -> int:
-        """The part of the amount that these trades leave. Less than a cent is rounding."""
+        """The amount that these trades leave unfilled. Less than a cent counts as rounding."""
         if not self.is_in_dollars:
             return self.amount - units_of(takes)
         rest = self.amount - cost_of(takes)
@@ -52,8 +52,8 @@ class Order:
         offers: AsyncIterable[CoveredOffer],
         accepts: Callable[[Take, Sequence[Take]], Awaitable[bool]] | None = None,
     ) -> list[Take]:
-        """Take from the offers in their order, until the amount is reached. `accepts` judges each
-        trade after the earlier ones."""
+        """Take from the offers in order until the amount is reached. `accepts` checks each trade,
+        given the earlier ones."""
         takes: list[Take] = []
         async for offer in offers:
             if not offer.id.hex().startswith(self.offer_id):

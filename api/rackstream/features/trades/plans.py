@@ -50,7 +50,7 @@ _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
 @dataclass(frozen=True, slots=True)
 class OfferDraft:
-    """An offer as its maker asks for it. Quantities are in 10⁻⁶ shares."""
+    """The maker's terms for a new offer. Quantities are in 10⁻⁶ shares."""
 
     cluster_id: int
     is_sale: bool
@@ -131,7 +131,7 @@ class TradePlanner:
         try:
             await check.require_possible(units, now)
         except TradeRefused as refusal:
-            # Somebody who repeats an interrupted trade must not conclude that it failed.
+            # Report an earlier trade, so that a user who retries does not think it failed.
             text = f"{refusal.message} {done_before or ''}".strip()
             raise TradeRefused(text, value=units, limit=refusal.limit) from None
         action = self.market.step(
@@ -200,8 +200,8 @@ class TradePlanner:
         return plan, takes
 
     async def still_open(self, units: Mapping[bytes, int]) -> list[Take]:
-        """The trades that a page has shown, given as `units` by offer. Raises TradeRefused unless
-        all can still be made, and are sales of one cluster or purchases."""
+        """Rebuild the trades that a page has shown, from `units` by offer. Raises TradeRefused
+        unless all are still possible, and all are purchases or all are sales in one cluster."""
         book, now = await self._book(), await self._platform.now()
         posted = [book.offers[key] for key in units if key in book.offers]
         found = await self._offers.covered([row for row in posted if row.is_open(now)], NEXT_BLOCK)
@@ -213,7 +213,7 @@ class TradePlanner:
         return takes
 
     async def steps(self, taker: Address, takes: Sequence[Take], tag: bytes = b"") -> list[Step]:
-        """The approval, if one is needed, and the trades. The contract ignores their `tag`."""
+        """The trades' steps, after an approval if one is needed. The contract ignores the `tag`."""
         first, units, cost = takes[0].offer.terms, units_of(takes), cost_of(takes)
         if first.is_sale:
             if cost > (held := await self._coin.balance_of(taker)):
@@ -289,7 +289,7 @@ class TradePlanner:
         return await self._allow(account, share, units, offered, share_count)
 
     async def _dollar_approval(self, buyer: Address, cost_usd6: int) -> Step | None:
-        """The step that lets the market move this amount; None if it can already."""
+        """The step that approves this amount for the market; None if it is already approved."""
         bids = await self._open_offers(buyer, await self._platform.now(), is_sale=False)
         offered = sum(bid.terms.quote_usd6(bid.left) for bid in bids)
         return await self._allow(buyer, self._coin, cost_usd6, offered, price)
@@ -385,7 +385,7 @@ def _check_draft(draft: OfferDraft) -> None:
 class TradeCheck:
     """Checks one account's trade with one offer. For `makers_funds` see ShareOfferReader.
 
-    A trade that `is_later` than others of its order need not reach the taker's least holding alone.
+    A trade that `is_later` in its order need not reach the taker's minimum holding by itself.
     """
 
     def __init__(

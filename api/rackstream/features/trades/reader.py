@@ -25,7 +25,7 @@ ID_DIGITS: Final = 20
 another offer whose id begins the same way."""
 
 REAL_USD6: Final = 1_000 * UNIT
-"""A price counts only if this amount can be traded at it, so that small offers move no figure."""
+"""A price counts only if this amount can be traded at it, so small offers cannot move it."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
 """An offer with a larger minimum trade sets no price, since nobody is likely to take it."""
@@ -39,7 +39,7 @@ def short_id(offer_id: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PostedShareOffer:
-    """An offer, and the shares that were not taken."""
+    """An offer, and the number of its shares that remain."""
 
     id: bytes
     terms: ShareOffer
@@ -256,13 +256,13 @@ class ShareOfferReader:
         return sorted(book, key=_rank)
 
     async def makers_funds(self, offer: ShareOffer, block: At) -> int:
-        """The shares of a seller, or dollars of a buyer, that the market could move."""
+        """The seller's shares, or the buyer's dollars, that the market is able to transfer."""
         platform, maker = self._platform, offer.maker
         cluster = await platform.registry.cluster(offer.cluster_id, block=block)
         if cluster.share is None or cluster.status is ClusterStatus.RETIRED:
             return 0
         share = ClusterShare(platform.client, cluster.share)
-        # The rules for the maker alone: a seller's lock-up, a buyer's admission and country.
+        # Check only the maker's rules: a seller's lock-up, a buyer's admission and country.
         token, balance, parties = (
             (share, "availableBalanceOf", (maker, ZERO_ADDRESS))
             if offer.is_sale

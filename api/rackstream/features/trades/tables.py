@@ -17,7 +17,7 @@ def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str
     if not offers:
         return f"Cluster {cluster_id} has no open offers."
     table = table_of(f"Offers of cluster {cluster_id}")
-    # An id that continues on the next line cannot be copied.
+    # Never wrap an id, because it could then not be copied.
     table.add_column("offer", no_wrap=True)
     numbers(table, "maker", "shares", "price")
     table.add_column("terms", overflow="fold")

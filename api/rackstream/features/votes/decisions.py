@@ -42,7 +42,7 @@ _ALONE: Final[Mapping[CallKind | None, str]] = {
         "This takes 14 days after the vote, unless the trustee or the lenders’ agent objects."
     ),
 }
-"""The calls that holders can decide without the offices, with the rules of release 0.4.0."""
+"""The calls that holders can decide without the offices, under the rules of release 0.4.0."""
 
 _PASSED_IN_SILENCE: Final = frozenset(
     {CallKind.WIND_UP, CallKind.REFINANCE, CallKind.DECLARE_RELATED, CallKind.APPOINT_OPERATOR}

@@ -31,8 +31,8 @@ def short_id(proposal_id: int) -> str:
 
 
 def proposers_text(proposal: Proposal) -> str:
-    """The proposer's text on one line and without control characters, so that it cannot pass for
-    our own words."""
+    """The proposer's text on one line and without control characters, so that it cannot imitate the
+    program's own output."""
     text = proposal.description.decode(errors="replace")
     text = " ".join(text.removesuffix(f"#proposer={proposal.proposer}").split())
     shown = "".join(letter if letter.isprintable() else "�" for letter in text[:MAX_TEXT])

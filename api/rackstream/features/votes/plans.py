@@ -136,7 +136,7 @@ async def propose(
     # The id is the hash of calls and text, and can be used only once.
     for attempt in count(1):
         description = text if attempt == 1 else f"{text} (attempt {attempt})"
-        # The governor accepts this only from the proposer, so nobody can copy and then cancel it.
+        # Only the proposer can submit this text, so nobody can copy the proposal and cancel it.
         description += f"#proposer={proposer}"
         digest = keccak256(description.encode())
         proposal_id = await seat.governor.read("hashProposal", *arguments, digest)
@@ -269,7 +269,7 @@ def _call_of(seat: Seat, wanted: Answer | TrusteeRequest) -> VehicleCall:
 
 
 async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | None:
-    """The delegation that a proposer still needs. Raises VoteRefused if none would do."""
+    """The delegation that a proposer needs first. Raises VoteRefused if it would not suffice."""
     trustee = roles.over(roles.TRUSTEE, seat.cluster_id)
     if await seat.vehicle.sponsor() == proposer:
         return None

@@ -72,8 +72,8 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class RelatedDelegation:
-    """A wallet without a vote has lent its shares to one with a vote. `votes` are all of the
-    delegate's, from any wallet."""
+    """A delegation from a wallet without a vote to one with a vote. `votes` is the delegate's
+    total, from all wallets."""
 
     delegator: Address
     exclusion: Exclusion
@@ -130,7 +130,7 @@ class Votes:
     calls: Sequence[PendingCall]
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
-        """The objections that no open proposal asks for yet. Only release 0.4.0 needs any."""
+        """The needed objections that no open proposal covers. Only release 0.4.0 needs any."""
         decisions = [each for vote in self.proposals if vote.is_open for each in vote.decisions]
         proposed = {each.call.id for each in decisions if each.call and each.objects}
         for call in self.calls:
@@ -211,8 +211,8 @@ class VoteReader:
         return Seat(cluster_id, vehicle, governor, share, is_sponsor=governance is None)
 
     async def is_governor(self, account: Address, vehicle: Vehicle, cluster_id: int) -> bool:
-        """Whether `account` was created as this Vehicle's governor. No registrar checks the
-        sponsor of an old Vehicle."""
+        """Whether `account` was created as this Vehicle's governor. This must be checked here,
+        because no registrar checks the sponsor of an old Vehicle."""
         platform, key = self._platform, (account, vehicle.address)
         if key not in self._is_genuine:
             code = await platform.client.code_at(account)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 Action = Callable[..., Awaitable[None]]
 
 READ_NOTICES: Final = "rackstream.read_notices"
-"""The key in a context's `meta` for the connection's `read_notices`. Its `obj` belongs to ape."""
+"""The key of `read_notices` in click's `ctx.meta`. ape already uses `ctx.obj`."""
 
 SHELL_VARIABLES: Final = "rackstream.shell_variables"
 """The key in `meta` for the names of the variables that were set when the command began."""
@@ -81,7 +81,7 @@ class Group(click.Group):
 
 
 class Verb(click.Command):
-    """A command on a chain. `own` are its parameters without the shared ones."""
+    """A command that uses a chain. `own` lists its parameters, without the shared ones."""
 
     def __init__(self, name: str, action: Action, needs: Needs) -> None:
         self.action, self.needs = action, needs

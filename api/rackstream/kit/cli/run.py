@@ -44,7 +44,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 @dataclass(frozen=True)
 class Mode:
-    """The options that say how a command sends and prints. `output` is the console's."""
+    """The options that control sending and printing. The console sets its own `output`."""
 
     yes: bool = False
     dry_run: bool = False
@@ -56,11 +56,11 @@ class Mode:
 
 
 class _Stopped(Exception):
-    """The steps were shown or written instead of sent, so the command ends."""
+    """Ends a command whose steps were shown or written to a file instead of sent."""
 
 
 class Run(Observer):
-    """The context of a verb. An old spelling that asks no question sets `asks` to False."""
+    """The context of a verb. Old spellings that never ask for confirmation set `asks` to False."""
 
     def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
         self.platform = platform
@@ -111,7 +111,7 @@ class Run(Observer):
     async def wait_for_pending(self) -> None:
         """Wait for the pending transactions of the account and the deployer. Raises NotMined."""
         client, mode = self.platform.client, self.mode
-        # An old spelling can also read, and then needs no account.
+        # An old spelling may only read, and then needs no account.
         if mode.sender or self.connection.account or client.chain_id == LOCAL_CHAIN_ID:
             self.had_pending = await wait_until_idle(client, self.address, self.warn)
         if mode.deployer is not None:

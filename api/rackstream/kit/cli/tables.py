@@ -12,7 +12,7 @@ from rackstream.formatting import dollars, price
 PIPE_COLUMNS: Final = 132
 
 _LONGEST_WORD: Final = 22
-"""A longer word is an address or a hash, and may be broken."""
+"""Words longer than this are addresses or hashes, and may be wrapped."""
 
 
 class _FittingTable(Table):

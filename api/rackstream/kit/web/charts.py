@@ -18,7 +18,7 @@ _THICKEST: Final = 62
 
 
 def split_bar(parts: Mapping[str, int], text: str) -> str:
-    """A thin bar of a whole and its parts, by their names. `text` describes it."""
+    """Draw a thin bar that is split into named parts. `text` describes it."""
     whole = sum(parts.values()) or 1
     starts = accumulate(parts.values(), initial=0)
     return _svg(
@@ -35,7 +35,7 @@ def split_bar(parts: Mapping[str, int], text: str) -> str:
 def progress(now: int, minimum: int, maximum: int, names: tuple[str, str], text: str) -> str:
     """A progress bar towards a minimum and a maximum, which `names` labels."""
     at, (first, last) = _percent(minimum, maximum), map(escape, names)
-    # Near the ends, the minimum's name would leave the chart or meet the maximum's.
+    # Near either end, the minimum's label would leave the chart or overlap the maximum's.
     side = "first" if 4 * minimum < maximum else "last"
     is_apart = 3 * minimum < 2 * maximum
     label = (
@@ -76,7 +76,7 @@ def _in_dollars(usd6: int) -> str:
 
 
 def brief(units: int, decimals: int) -> str:
-    """A number for an axis, such as 0.5 or 20k, of `units` × 10^−`decimals`."""
+    """Format `units` × 10^−`decimals` briefly for an axis, such as 0.5 or 20k."""
     number = Decimal(units).scaleb(-decimals)
     power, suffix = (6, "M") if number >= 10**6 else (3, "k") if number >= 10**3 else (0, "")
     return f"{number.scaleb(-power).normalize():f}{suffix}"
@@ -92,9 +92,9 @@ def steps(
     height: int = 96,
     is_past: bool = False,
 ) -> str:
-    """Values that hold for a whole slot, above an axis with `labels` of slots. None is a gap.
+    """Draw a step chart with one value for each slot; None is a gap. `labels` name the slots.
 
-    `lines` are the values of the grid, which `words` labels; by default round ones from zero on.
+    `lines` are the grid's values (default: round ones from zero), and `words` formats them.
     """
     lines = lines or _round_values(max(value or 0 for value in values))
     modifier, paths = "" if is_past else " later", ""
@@ -117,9 +117,8 @@ def steps(
 
 
 def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str) -> str:
-    """A bar for each slot, of 10⁻⁶ dollars by their names, the first one at the top. The last slot
-    is not over yet. Amounts below zero are only in the table beside the chart.
-    """
+    """Draw a stacked bar for each slot, from named amounts in 10⁻⁶ dollars, the first on top. The
+    last slot is still running. Negative amounts appear only in the table beside the chart."""
     lines = _round_values(max(sum(max(part, 0) for part in column.values()) for column in columns))
     height, whole, body = 150, lines[-1], ""
     whole_width = 100 * len(columns)
@@ -139,7 +138,7 @@ def bars(columns: Sequence[Mapping[str, int]], ends: tuple[str, str], text: str)
 
 
 def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
-    """A line for each case, of the total 10⁻⁶ dollars after each month, against the stake."""
+    """Draw each case's total payback (10⁻⁶ dollars) by month, against the amount invested."""
     lines = _round_values(max(stake_usd6, *(totals[-1] for totals in cases)))
     height, months, paths = 200, len(cases[0]), ""
     for number, totals in enumerate(cases, 1):
@@ -158,9 +157,8 @@ def payback(cases: Sequence[Sequence[int]], stake_usd6: int, text: str) -> str:
 def strips(
     rows: Mapping[str, Sequence[tuple[int, int, int]]], ends: tuple[str, str], text: str
 ) -> str:
-    """A strip for each row, with a cell for each slot: its time in service, lost and busy. The
-    busier, the darker. Lost time is cut out in the warning colour.
-    """
+    """Draw a strip for each row, with a cell for each slot's time in service, lost and busy. Busier
+    cells are darker. Lost time has the warning colour."""
     paths: dict[str, str] = defaultdict(str)
     names, top, slots = "", 0, max(map(len, rows.values()))
     # The gaps between cells are equally wide, however few there are.

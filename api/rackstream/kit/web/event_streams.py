@@ -79,9 +79,8 @@ class EventStreams(Generic[_Reading]):
     async def follow(
         self, read: Callable[[_Reading], Awaitable[FollowedState]], last_event_id: str
     ) -> StreamingResponse:
-        """The states that `read` returns. Raises Busy if there are too many streams, and the errors
-        of `read` for the first one.
-        """
+        """Stream the states that `read` returns. Raises Busy if there are too many streams, and the
+        errors of the first `read`."""
         if self._open >= self._limit:
             raise Busy(f"{self._open} event streams are open: try again later", limit=self._limit)
         self._open += 1

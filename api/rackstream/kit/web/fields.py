@@ -17,7 +17,7 @@ _THOUSANDS: Final = re.compile(r"\$?[1-9]\d{0,2}(?:,\d{3})+")
 
 
 def bare_number(text: str, *units: str) -> str:
-    """`text` without the `units` that follow it, and without the commas of a whole number."""
+    """Strip the trailing `units` from `text`, and the commas of a whole number."""
     number = _without_units(text, *units)
     return number.replace(",", "") if _THOUSANDS.fullmatch(number) else number
 
@@ -36,7 +36,7 @@ def parse_dollars(text: str, field: str) -> int:
 
 
 def parse_price(text: str, field: str) -> int:
-    """Dollars a share as millionths. "1,050" is refused: $1.05 and $1,050 are both plausible."""
+    """Parse a share's price. "1,050" is refused: $1.05 and $1,050 are both plausible."""
     return parse_amount(_without_units(text, "a share", "each"), field)
 
 

@@ -88,7 +88,7 @@ def moment(second: int, now: int) -> str:
 
 
 def sentence(text: str) -> str:
-    """Escaped HTML of a sentence that commands print too, with the pages' times and addresses."""
+    """Convert a command's sentence to escaped HTML, with the pages' times and addresses."""
     html = _TIME.sub(_written, escape(text))
     return _ADDRESS.sub(r'<code class="hash">\g<0></code>', html)
 

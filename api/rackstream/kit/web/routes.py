@@ -46,11 +46,11 @@ class Routes:
         return dict(json.loads((self.folder / "examples.json").read_bytes()))
 
     def page(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
-        """A route that returns `Site.page`."""
+        """Declare a page, whose handler returns `Site.page`."""
         return self.pages.api_route(path, methods=["GET", "HEAD"])
 
     def wallet(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
-        """A route below `/portfolio/{address}` that returns `next_step`."""
+        """Declare a wallet route below `/portfolio/{address}`. It returns `next_step`."""
         return self.wallets.get(path)
 
     def api(
@@ -86,7 +86,7 @@ class Routes:
         return add
 
     def events(self, path: str, summary: str, *errors: int) -> Callable[[_Endpoint], _Endpoint]:
-        """A route whose answer is a stream of events, with the data of the path above it."""
+        """Declare a route that streams events with the data of its parent path."""
         data = json.dumps(self.examples[path.removesuffix("/events")], separators=(",", ":"))
         example = f"id: 1-{'5d' * 8}\ndata: {data[:60]}…\n\n"
         responses: dict[int | str, dict[str, Any]] = {

@@ -43,7 +43,7 @@ class Notices(Protocol):
 
 
 class Site:
-    """Routes look up `readers` by their class. Template names are unique across `templates`."""
+    """The routes' shared state. `readers` are found by class. Template names must be unique."""
 
     def __init__(
         self,
@@ -113,7 +113,7 @@ def since_block(request: Request) -> int:
 
 
 def parse_id(text: str) -> int:
-    """An id in a page's address. Anything else gives the page "not found"."""
+    """Parse an id in a page's URL. An invalid one gives the page "not found"."""
     if not (text.isascii() and text.isdecimal() and len(text) <= 10):
         raise HTTPException(HTTPStatus.NOT_FOUND)
     return int(text)

@@ -106,7 +106,7 @@ def is_batch(request: Request) -> bool:
 
 
 async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]:
-    """The path of the `paymaster` if the platform pays for the steps; else the `missingFee`."""
+    """The `paymaster` path if the platform pays the gas; otherwise the wallet's `missingFee`."""
     site, query = site_of(request), request.query_params
     if "signer" not in query:
         return {}
@@ -139,7 +139,7 @@ async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str 
 
 
 def _listed(line: str) -> str:
-    """Terms that are indented for the terminal become the items of a list."""
+    """Turn a term that is indented for the terminal into a list item."""
     return f"– {line.lstrip()}" if line.startswith(" ") else line
 
 
@@ -180,7 +180,7 @@ def _words(error: RackstreamError) -> str:
         return "The gateway did not answer as expected. Try again in a moment."
     if isinstance(error, Unavailable | ChainError):
         return "The blockchain’s node did not answer as expected. Try again in a moment."
-    # Planners write their refusals for the terminal, where they follow "Error: ".
+    # Planners word their refusals for the terminal, where they follow "Error: ".
     return error.message[:1].upper() + error.message[1:].removesuffix(".") + "."
 
 

@@ -64,7 +64,7 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True)
 class ShareReading:
-    """A cluster's share. `ends` are its streams: end in stream time, and rate per second."""
+    """A cluster's share. `ends` has the end (in stream time) and rate of each income stream."""
 
     address: Address
     name: str
@@ -144,7 +144,7 @@ class ChainReader:
         """The newest final block. If that is before `block`, which has a visitor's transaction, the
         newest block of all."""
         reading = await self.latest()
-        # The first reading of the newest block may have begun for another visitor, before `block`.
+        # Another visitor may have started this read before `block` was mined.
         for _ in range(2):
             if reading.block.number < block:
                 reading = await self._newest.get()
@@ -319,7 +319,7 @@ class _Contracts:
         return None if share is None else await share.account_state(owner, block=block.number)
 
     async def received(self, owner: Address, first: int, last: int) -> set[ClusterId]:
-        """The clusters whose shares or income an account got in these blocks, inclusive."""
+        """The clusters whose shares or income an account received from block `first` to `last`."""
         registered = (event.fields for event in await self._registered.until(last))
         clusters = {fields["share"]: ClusterId(fields["clusterId"]) for fields in registered}
         shares, events = list(clusters), contract_abi(ClusterShare.ABI).events

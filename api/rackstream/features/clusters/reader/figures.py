@@ -26,7 +26,7 @@ class Rate(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class GrowingAmount:
-    """An amount at the first rate's second, and how it grows until the last known income ends."""
+    """An amount at the time of its first rate, and the rates at which it grows from then on."""
 
     usd6: int
     rates: tuple[Rate, ...]
@@ -60,8 +60,8 @@ def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
     """The income of all holders together, from `now` on. The last rate is 0."""
     if not share.ends or not share.supply:
         return (Rate(now, Fraction()),)
-    # The ends are in stream time, which stands still while nobody holds shares. What is still to
-    # stream shows how much of it is left: unstreamed = Σ rate × (end − now).
+    # The ends are in stream time, which stops while nobody holds shares. The present stream time
+    # follows from the amount still to stream: unstreamed = Σ rate × (end − now).
     rate = sum(stream_rate for _, stream_rate in share.ends)
     unstreamed = share.stream.unstreamed * RATE_SCALE // EARNED_SCALE
     stream_now = (sum(end * stream_rate for end, stream_rate in share.ends) - unstreamed) // rate

@@ -15,8 +15,8 @@ from rackstream.formatting import SECONDS_A_DAY, utc
 from rackstream.types import Address
 
 OLD_MARGIN_SECONDS: Final = 11 * SECONDS_A_DAY
-"""The time that an acceptance test should leave before `deliverBy`, for a dispute and its ruling.
-Since release 0.4.0, going live adds such a margin."""
+"""The margin between an acceptance test and `deliverBy` that a dispute and its ruling need. Since
+release 0.4.0, going live adds such a margin automatically."""
 
 
 async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Address) -> int | None:
@@ -46,7 +46,7 @@ async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
     try:
         return vehicle if await vehicle.read("OFFERING") == offering.address else None
     except (ContractReverted, UndecodableAnswer):
-        # Another contract, such as a Safe.
+        # The issuer is another kind of contract, such as a Safe.
         return None
 
 
@@ -58,7 +58,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
     ends_at = epoch_end(await vehicle.read("testEndsWith"))
     deliver_by = (await platform.contract(OFFERING).read("termsOf", cluster_id)).deliverBy
     if await governance_of(vehicle):
-        # Going live added this margin, in which a test can be evaluated but not end.
+        # Going live added this margin. A test can be evaluated in it, but must end before it.
         deliver_by -= await vehicle.read("DISPUTE_MARGIN_SECONDS")
         is_in_time, parties = ends_at <= deliver_by, "Sponsor, trustee and holders"
     else:
@@ -87,7 +87,7 @@ def dispute_risk(cluster_id: int, deliver_by: int) -> str:
 
 
 async def is_issuer_fixed(platform: Platform, cluster_id: int, block: At = "latest") -> bool:
-    """Whether nobody can replace the issuer. A registry before release 0.6.0 fixes none."""
+    """Whether the issuer is irreplaceable. That is never so before release 0.6.0."""
     try:
         return bool(await platform.registry.read("isIssuerFixed", cluster_id, block=block))
     except ContractReverted:

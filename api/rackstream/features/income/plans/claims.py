@@ -47,7 +47,7 @@ class Claims:
     steps: Sequence[Step]
     refusals: Mapping[ClusterId, ContractReverted]
     postponed: int
-    """The number of clusters with income that were left for another claim."""
+    """The number of clusters with income that did not fit into this claim."""
 
 
 async def find_claims(
@@ -149,9 +149,9 @@ async def plan_proceeds_claim(
 async def plan_payee(
     platform: Platform, owner: Address, cluster_id: ClusterId, payee: Address
 ) -> Plan:
-    """A change of the address that `owner`'s claims in a cluster are paid to.
+    """Plan to change the address that receives `owner`'s claims in a cluster.
 
-    Raises TransactionRefused if `payee` cannot be paid or `owner` has no say, UnknownCluster.
+    Raises UnknownCluster, or TransactionRefused if `payee` cannot be paid or `owner` cannot act.
     """
     share = (await shares_of(platform, [cluster_id]))[cluster_id]
     successor, is_blocked = await asyncio.gather(

@@ -41,10 +41,8 @@ async def plan_import(
     due: dict[Line, int],
     nonce: int | None = None,
 ) -> Plan:
-    """One payment for each line. `nonce` is the sender's next one, read before the payments.
-
-    Raises InsufficientFunds.
-    """
+    """Plan one payment for each line. `nonce` is the sender's next nonce, read before the past
+    payments were. Raises InsufficientFunds."""
     if not due:
         return Plan(note="nothing sent: the statement has no new line")
     waterfall, total = platform.waterfall, sum(due.values())

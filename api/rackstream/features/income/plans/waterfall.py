@@ -14,8 +14,8 @@ from rackstream.formatting import price
 from rackstream.types import Address
 
 _SPARE_GAS: Final = 200_000
-"""When an hour ends, its escrow can be released. A distribution that had nothing to move then funds
-a stream, which more than doubles its gas."""
+"""Extra gas for a distribution. If an hour ends before it is mined, the released escrow starts a
+stream, which can more than double the gas."""
 
 
 async def plan_payment(

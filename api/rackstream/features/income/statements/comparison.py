@@ -19,8 +19,8 @@ from rackstream.formatting import SECONDS_A_DAY, price
 
 @dataclass
 class Paid:
-    """The payments with one reference. `days` are the first one's, or None if it states none.
-    `on_day` is the day of the last one, if that was looked up."""
+    """The sum of the payments with one reference. `days` is the first payment's period, if it
+    states one. `on_day` is the day of the last payment, if that was looked up."""
 
     usd6: int = 0
     days: range | None = None
@@ -56,7 +56,7 @@ async def read_payments(
     async for event in platform.waterfall.newest_first(
         ["IncomeReceived"], from_block=platform.block_of("Waterfall"), first_indexed=cluster_id
     ):
-        # `income pay --ref` writes the text itself.
+        # `income pay --ref` stores the text itself instead of its hash.
         text = event.fields["ref"].rstrip(b"\0").decode(errors="replace")
         key, days = unpack_line(event.fields["ref"]) or (line_id(text), None)
         paid = payments.setdefault(key, Paid())
@@ -93,7 +93,7 @@ def compare(
         if whole >= line.usd6 or (paid, paid_days) == (line.usd6, line.days):
             result.paid += 1
         elif not paid or (top_up and paid < line.usd6 and not may_be_new):
-            # The rest goes under the same reference, where the next import finds both payments.
+            # Pay the rest under the same reference, so that the next import finds both.
             result.due[replace(line, reference=reference)] = line.usd6 - paid
         else:
             remedy = " --top-up pays the difference." if paid < line.usd6 else ""
@@ -144,8 +144,8 @@ def _spellings(text: str) -> list[str]:
 
 
 def _was_paid_too_early(line: Line, paid: Paid) -> bool:
-    """Whether the payment was for other days, and was made before the line's days began. A free
-    text such as "Rent" comes back every month."""
+    """Whether the payment was for other days, and was made before the line's days began. A
+    free-text reference such as "Rent" can recur every month."""
     if paid.days is None or paid.on_day is None:
         return False
     return max(paid.on_day + 1, paid.days[-1]) < line.days.start

@@ -73,8 +73,8 @@ def undecided(column: str, text: str, row: int, doubt: str) -> TableRefused:
 def entries(
     rows: Rows, keys: list[str], form: Format, verdicts: Mapping[str, bool]
 ) -> Iterator[Entry]:
-    """The rows besides totals and remarks. `verdicts` are the user's: whether the rows that have a
-    cell with this text, in lower case, are income. Raises TableRefused."""
+    """Classify all rows except totals and remarks. `verdicts` maps a cell's lower-case text to
+    whether the user counts such rows as income. Raises TableRefused."""
     unread = rows.other_columns()
     for row, values in rows:
         cells = dict(zip(keys, map(plain_text, values), strict=True))

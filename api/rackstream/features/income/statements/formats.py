@@ -212,7 +212,7 @@ FORMATS: Final = (
             Kind.OTHER: f"payment|{_QUICKBOOKS_KINDS[Kind.OTHER]}",
         },
     ),
-    # Without open balances, nothing says whether to count invoices or their payments.
+    # Without open balances, it is unclear whether to count invoices or their payments.
     Format(
         "QuickBooks’ transactions",
         "num|transaction type",
@@ -241,7 +241,7 @@ def format_of(header: Sequence[str]) -> Format:
 
 
 def words(text: str) -> str:
-    """A cell in lower case, with single spaces, and without letters that are not ASCII."""
+    """Normalise a cell: lower case, single spaces, and only ASCII letters."""
     plain = normalize("NFC", text).encode("ascii", "ignore").decode()
     return " ".join(re.findall("[a-z0-9]+", plain.lower()))
 

@@ -203,7 +203,7 @@ class TableReader:
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
-        """A doubtful kind is accepted if all incoming rows have it. Raises TableRefused."""
+        """Raise TableRefused for rows of a doubtful kind, unless all incoming rows have it."""
         incoming = [entry for entry in found if entry.kind in (Kind.INCOME, Kind.UNKNOWN)]
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
         for entry in incoming:
@@ -287,7 +287,7 @@ class TableReader:
         return replace(earlier, days=days, usd6=earlier.usd6 + line.usd6)
 
     def _periods(self, income: Sequence[Entry], today: int) -> dict[int, range]:
-        # Any of the dates can show the order of day and month.
+        # Any date in the file can reveal the order of day and month.
         keys = ("date", "from", "until")
         dated = [(e.row, e.cells[key]) for key in keys for e in income if e.cells[key]]
         days = parse_days(dated, self._rows.separator, self._rows.layout)
@@ -311,7 +311,7 @@ class TableReader:
     def _with_refunds(
         self, lines: Sequence[Line], found: Sequence[Entry], amounts: Mapping[int, int]
     ) -> list[Line]:
-        """The lines less their refunds. A reversal names the line, or the refund that it undoes."""
+        """Deduct refunds from the lines. A reversal names its line, or the refund it undoes."""
         taken = dict.fromkeys(lines, 0)
         named = {line.reference: line for line in lines}
         for entry in found:

@@ -192,7 +192,7 @@ def _changed(lease: GpuLease, event: DecodedEvent) -> GpuLease:
     if event.name == "FeeWaived":
         return replace(lease, end_fee_bps=0)
     if event.name == "Ended":
-        # A lease that its holder has ended can be cut shorter when its cluster retires.
+        # An ended lease can be shortened further when its cluster retires.
         before = lease.early_end or EarlyEnd(0, 0, tx_hash)
         end = EarlyEnd(
             before.refund_usd6 + fields["refundUsd6"], before.fee_usd6 + fields["feeUsd6"], tx_hash

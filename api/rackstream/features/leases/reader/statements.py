@@ -83,10 +83,9 @@ class StatementCollector:
     async def collect(
         self, lease: GpuLease, until_epoch: Epoch, reporters: Collection[Address]
     ) -> AgreedStatement:
-        """The statement from the first unsettled hour to `until_epoch` at most. `reporters`: the
-        oracle's present set.
+        """Collect a statement from the first unsettled hour up to `until_epoch` at most.
 
-        Raises NoStatement, with what each reporter answered.
+        `reporters` is the oracle's current set. Raises NoStatement with each reporter's answer.
         """
         poll = await self._poll(lease, until_epoch, reporters)
         if agreed := poll.agreed():

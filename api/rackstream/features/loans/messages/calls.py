@@ -27,7 +27,7 @@ _POWERS: Final = {65: "operator", 67: "transfer agent"}
 """The powers over a cluster that its issuer grants, as in `contracts/access/Powers.sol`."""
 
 BLOCKING_MAX_HOLDING: Final = 1
-"""With this `maxHolding` nobody can receive a loan's vault shares, so nobody can deposit."""
+"""A `maxHolding` that blocks a loan: nobody can receive vault shares, so nobody can deposit."""
 
 _LOAN_PAYEE: Final = "The money goes to"
 _AGENT, _LARGEST = "The lenders’ agent is", "the largest lender"

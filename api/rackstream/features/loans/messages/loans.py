@@ -62,10 +62,10 @@ class LoanPage:
 
     @property
     def next_payment(self) -> str:
-        """Explain why the amount still due differs from the schedule's row of the same day."""
+        """Explain why the amount still due differs from the scheduled payment of that day."""
         due, at = self.reading.next_due_usd6, self.reading.next_due_at
         scheduled = next((part.amount_usd6 for part in self.instalments if part.due_at == at), 0)
-        # In cents, so that the amounts of the sentence add up.
+        # Compute in cents, so that the amounts in the sentence add up.
         difference = (due // CENT - scheduled // CENT) * CENT
         text = f"the scheduled payment of {dollars(scheduled)}"
         if difference > 0:

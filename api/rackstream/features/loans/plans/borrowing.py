@@ -33,7 +33,7 @@ _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 """The principal is rounded to this step, so that a repeated command gives the same call."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""The shortest term for a cluster that has not yet had 30 days to show its income."""
+"""The shortest loan term for a cluster with less than 30 days of income."""
 
 
 @dataclass(frozen=True)
@@ -92,9 +92,11 @@ async def _require_lending_agent(platform: Platform, agent: Address, payee: Addr
 async def _compare_with_income(
     platform: Platform, cluster_id: ClusterId, loan: WantedLoan, takes_risk: bool
 ) -> list[str]:
-    """Warn if the last 30 days' income would not serve all loans. Raises Conflict instead, unless
-    the signer takes that risk, the cluster is new and the loan is long, or the loan needs no more
-    than the one that it refinances."""
+    """Warn if the last 30 days' income would not cover the payments of all loans.
+
+    Raises Conflict instead, except in three cases: the signer accepts the risk; the cluster is new
+    and the loan is long; or the payments are no higher than those of the refinanced loan.
+    """
     reader, block = LoanReader(platform), await platform.client.block()
     reading, since = await reader.read(cluster_id, block), block.time - PERIOD_SECONDS
     table = tuple(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))

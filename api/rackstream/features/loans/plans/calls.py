@@ -44,7 +44,7 @@ class VehicleCall:
 
     @property
     def id(self) -> bytes:
-        """The contract's id: the hash of target and data, encoded as arguments."""
+        """The call's id in the contract: the hash of the ABI-encoded target and data."""
         encoded = contract_abi("Vehicle").functions["readyAt"].encode((self.target, self.data))
         return keccak256(encoded[4:])
 

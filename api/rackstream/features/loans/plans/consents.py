@@ -26,10 +26,10 @@ class NotReady(Conflict):
 
 
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
-    """Agree to a call, for every office that the sender holds. Agreeing to a new payee also agrees
-    to block the open loans, and agreeing to a loan to its `country_exclusions`.
+    """Agree to a call, for every office that the sender holds. A new payee includes the calls that
+    block the open loans, and a loan includes its `country_exclusions`.
 
-    A consent that counts until its call is ready is not given again: the notice would restart.
+    A consent that stays valid until its call is ready is not sent again: that restarts the notice.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
@@ -124,7 +124,7 @@ async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) ->
 async def _has_agreed(
     platform: Platform, vehicle: Vehicle, cluster_id: int, call: PendingCall, account: Address
 ) -> bool:
-    """Whether all offices of this account have agreed, and need not do so again."""
+    """Whether all of this account's offices have given a consent that needs no renewal."""
     if call.ready_at is None:
         return False
     trustee = roles.over(roles.TRUSTEE, cluster_id)

@@ -114,8 +114,8 @@ async def _require_whole_refinancing(old: Facility, usd6: int) -> None:
 async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
-    """Repay the last cents of the loan that `facility` has refinanced; until then, its lenders
-    have rights. There are no steps if more is owed, or the lender lacks the money."""
+    """Repay the last cents of the loan that `facility` has refinanced, to end its lenders' rights.
+    The plan is empty if more than cents are owed, or the lender lacks the money."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))

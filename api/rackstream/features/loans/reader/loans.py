@@ -121,7 +121,7 @@ class LoansReading:
     old_risks: OldRisks | None
     promises: tuple[Term, ...]
     undrawn_usd6: int
-    """The part of the accepted GPUs' price that loans are still to pay to the supplier."""
+    """The part of the accepted GPUs' price that loans have yet to pay to the supplier."""
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
@@ -329,10 +329,9 @@ async def read_all_loans(
 
 @dataclass(frozen=True, slots=True)
 class LentReading:
-    """An account's part of a loan. `owed_usd6` is its part of the debt, `claimable_usd6` was repaid
-    and waits to be claimed. That includes its part of `unbooked_usd6`, which the waterfall has
-    assigned to the loan, and which the loan must first divide among its lenders.
-    """
+    """An account's part of a loan. `owed_usd6` is its part of the debt, and `claimable_usd6` its
+    repayments that wait to be claimed. These include its part of `unbooked_usd6`: income that the
+    waterfall has assigned to the loan, but that the loan has not divided among its lenders yet."""
 
     cluster_id: ClusterId
     loan: Address

@@ -254,7 +254,7 @@ async def read_loan_limits(vehicle: Vehicle) -> dict[Address, LoanLimits]:
 
 
 async def payment_limit_bps(facility: Contract) -> int:
-    """The most that one period of a loan can need, in 1/10,000 of what is lent."""
+    """The largest payment allowed in one period of a loan, in 1/10,000 of the amount lent."""
     try:
         return int(await facility.read("PAYMENT_LIMIT_BPS"))
     except ContractReverted:

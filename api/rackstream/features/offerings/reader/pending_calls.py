@@ -17,8 +17,8 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""The maximum number of calls to read that neither trustee nor holders have agreed to. The newest
-are read."""
+"""Of the calls that neither trustee nor holders have agreed to, only this many are read, the newest
+first."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
@@ -83,8 +83,8 @@ def new_payee_of(data: bytes) -> Address | None:
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     """The account that is about to replace an offering's payee, if there is one.
 
-    A change counts once only its notice remains, or sponsor and trustee have both agreed. A
-    Vehicle that keeps the promises holds nothing back for it.
+    A change counts once only its notice period remains, or sponsor and trustee have both agreed.
+    Vehicles since release 0.5.0 delay no payment for such a change.
     """
     for call in (call for call in calls if not call.keeps_promises):
         agreed = {office for office, consent in call.consents.items() if consent.agreed}

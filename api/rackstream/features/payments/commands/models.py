@@ -122,7 +122,7 @@ async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | Non
         fleet_file.put_statement(fleet, signed)
         run.say(f"statement of {utc(draft.stated_at)} written to {fleet}")
     elif not run.mode.is_json:
-        # `say` may change text, which would break the signature.
+        # Bypass `say`, which may alter the text and so break the signature.
         click.echo(json.dumps(signed.to_json(), indent=2, ensure_ascii=False))
 
 

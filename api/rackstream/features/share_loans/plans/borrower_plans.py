@@ -31,9 +31,8 @@ async def plan_borrowing(
     units: int | None = None,
     borrower: Address | None = None,
 ) -> Plan:
-    """Borrow, and add `units` to the loan wallet; if None, the fewest that are needed. `borrower`
-    is a wallet that the account has replaced.
-    """
+    """Borrow, and move `units` to the loan wallet (default: the fewest needed). `borrower` names a
+    lost wallet that the account has replaced."""
     require_ranges(
         ShareLoanRefused,
         ("amount", amount_usd6, 1, UINT64_MAX, price),
@@ -48,7 +47,7 @@ async def plan_borrowing(
     try:
         plan = await _plan_borrowing(context, offer, loan, amount_usd6, units)
     except ShareLoanRefused as refusal:
-        # Somebody who repeats an interrupted command must not conclude that it failed.
+        # Report an earlier loan, so that a user who retries does not think it failed.
         text = f"{refusal.message} {done_before or ''}".strip()
         raise type(refusal)(text, value=amount_usd6, limit=refusal.limit) from None
     return replace(plan, done_before=done_before)
@@ -66,7 +65,7 @@ async def _plan_borrowing(
         raise ShareLoanRefused(
             f"The offer has {price(offer.left_usd6)} left.", limit=offer.left_usd6
         )
-    # Nobody has this many shares, so the call ends after its checks of the offer and the parties.
+    # With more shares than exist, the call checks the offer and the parties, and then reverts.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
     end = await context.simulate("borrow", *probe, until=(*_TOO_MANY_SHARES, _NOT_ADMITTED))
     if end and end.name == _NOT_ADMITTED:
@@ -246,7 +245,7 @@ async def plan_price(
 async def wallet_attestation(
     context: ShareLoanContext, loan: ShareLoanId
 ) -> tuple[Address, dict[str, Any] | None]:
-    """A loan wallet, and a copy of the borrower's attestation for it; None if it has that already.
+    """A loan wallet, and the attestation that it needs to match the borrower's (None if it does).
 
     Raises NotFound unless the borrower, or its replacement, is attested now.
     """

@@ -128,7 +128,7 @@ class ShareLoanContext:
         approval: Step | None = None,
         **fields: Any,
     ) -> Plan:
-        """The plan of a call, with these `fields`. It is not simulated before its approval."""
+        """Plan a call, with the plan's `fields`. It is simulated unless it needs an approval."""
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text)

@@ -133,7 +133,7 @@ async def plan_forgiveness(
     text = f"You forgive {price(min(max_usd6, debt))} of the {price(debt)} that are owed to you."
     at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, context.moment.time)
     done_before = f"{price(max_usd6)} were already forgiven at {utc(at)}." if at else None
-    # A margin for interest, but not for a larger loan that the borrower takes meanwhile.
+    # Allow for interest, but not for a larger loan that the borrower takes meanwhile.
     return await context.plan(
         text, "forgive", *loan, min(max_usd6, debt + debt // 100 + 1), done_before=done_before
     )

@@ -30,7 +30,7 @@ LOAN_EVENTS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class PostedLoanOffer:
-    """An offer, and the dollars that were not borrowed."""
+    """An offer, and the amount that can still be borrowed from it."""
 
     id: bytes
     terms: LoanOffer
@@ -190,7 +190,7 @@ class ShareLoanBook:
                 loan = self._begin(loan_id, fields, entry.time)
             for party in (fields["buyer"], fields["borrower"]) if name == "Sold" else ():
                 self.sales.edit(party)[entry.event.position] = entry
-            # A loan wallet can pay out gifts without ever having had a loan.
+            # A loan wallet can pay out money that was sent to it, without ever having had a loan.
             if loan is not None:
                 loan.record(entry)
                 self._group(loan)

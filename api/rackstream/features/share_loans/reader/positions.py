@@ -134,7 +134,7 @@ class ShareLoanReader:
         return sorted(funded, key=_rank)
 
     async def funds_of(self, lender: Address, at: At) -> int:
-        """The dollars of a lender that the contract could move."""
+        """The part of a lender's dollars that the contract is able to transfer."""
         assert self.contract is not None, "a lender has posted an offer there"
         coin = self._platform.stablecoin
         held, approved = await asyncio.gather(
