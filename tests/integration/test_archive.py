@@ -32,7 +32,7 @@ from tests.support.reporting import AGENTS, CLUSTER, FIRST_EPOCH, GPU_SETS, open
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-GPU = GPU_SETS[CLUSTER].of_agent(AGENTS[0].address)[0].uuid
+GPU = GPU_SETS[CLUSTER].agent_gpus(AGENTS[0].address)[0].uuid
 FILE = shard_name(CLUSTER, FIRST_EPOCH, address_bytes(AGENTS[0].address)[0])
 SUBJECT = f"cluster {CLUSTER}, report of {utc(epoch_start(FIRST_EPOCH))}"
 

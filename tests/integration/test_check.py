@@ -27,7 +27,7 @@ from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.packed_batches import PackedBatch
 from rackstream.domain.telemetry.rules import RULES, RuleSchedule, schedule_of
 from rackstream.oracle.onchain.planned_gas import planned_day
-from rackstream.oracle.preflight import Plan, examine
+from rackstream.oracle.preflight import Setup, examine
 from rackstream.service.preflight.findings import Finding, Verdict
 from rackstream.service.transactions.remote_signer import RemoteSigner
 from rackstream.service.transactions.signers import LocalSigner
@@ -94,7 +94,7 @@ async def deployment(world: World) -> Deployment:
 
 
 @pytest.fixture
-def plan(world: World, deployment: Deployment, tmp_path: Path) -> Plan:
+def plan(world: World, deployment: Deployment, tmp_path: Path) -> Setup:
     """The first reporter's, with nothing wrong."""
     reporter = world.reporters[0]
     account = LocalSigner(reporter.account.signer)
@@ -107,18 +107,18 @@ def plan(world: World, deployment: Deployment, tmp_path: Path) -> Plan:
         peers={one.account.address: one.url for one in world.reporters[1:]},
         clock=ClockKind.CHAIN,
     )
-    return Plan(settings, account, account, deployment, schedule_of({}, {}))
+    return Setup(settings, account, account, deployment, schedule_of({}, {}))
 
 
-def changed(plan: Plan, **settings: object) -> Plan:
+def changed(plan: Setup, **settings: object) -> Setup:
     return replace(plan, settings=plan.settings.model_copy(update=settings))
 
 
-async def found(plan: Plan, subject: str) -> list[Finding]:
+async def found(plan: Setup, subject: str) -> list[Finding]:
     return [finding async for finding in examine(plan) if finding.subject == subject]
 
 
-async def told(plan: Plan, verdict: Verdict, subject: str) -> str:
+async def told(plan: Setup, verdict: Verdict, subject: str) -> str:
     """The one finding about a subject with this verdict."""
     (text_,) = [one.text for one in await found(plan, subject) if one.verdict is verdict]
     return text_
@@ -353,7 +353,7 @@ async def test_agents__one_never_sent__names_it_and_its_gpus(plan, world, postgr
     await database.close()
     texts = [one.text for one in await found(changed(plan, database_url=url), "agents")]
     assert "1 of 2 agents have sent nothing for more than 600 s" in texts[0]
-    assert f"{silent.address} ({gpus.of_agent(silent.address)[0].uuid}, " in texts[0]
+    assert f"{silent.address} ({gpus.agent_gpus(silent.address)[0].uuid}, " in texts[0]
     assert sending.address not in texts[0]
 
 

@@ -42,7 +42,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 BEFORE_LEASES = "77cab0c"
 """The commit of the last release without leases."""
 
-GPUS = GPU_SETS[CLUSTER].of_agent(AGENTS[0].address)
+GPUS = GPU_SETS[CLUSTER].agent_gpus(AGENTS[0].address)
 FAILING, SHARED, OTHER, SPARE = (gpu.gpu_id for gpu in GPUS)
 OLDER, REMOTE = proposer(FIRST_EPOCH + 3), proposer(FIRST_EPOCH)
 HOURS = 10

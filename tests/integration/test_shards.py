@@ -122,7 +122,7 @@ async def test_report__batch_after_the_deadline_at_a_validator__signed_and_prove
     absent.start()
     await world.ready()
     samples = samples_in(*epoch_batches(world.stage, FIRST_EPOCH), *in_time)
-    gpu = GPUS.of_agent(AGENTS[0].address)[0].uuid
+    gpu = GPUS.agent_gpus(AGENTS[0].address)[0].uuid
     report = await report_at(world, validator, epoch)
     assert report["sampleRoot"] == to_hex(sample_root_of(GPUS, epoch, samples))
     assert to_hex(late.batch.digest(world.stage.domain)) not in report["batchIds"]

@@ -161,7 +161,7 @@ def _sample(**changes: Any) -> list[Sample]:
     return [first._replace(**changes)]
 
 
-_STRANGER = GPU_SETS[CLUSTER].of_agent(OTHER.address)[0].gpu_id
+_STRANGER = GPU_SETS[CLUSTER].agent_gpus(OTHER.address)[0].gpu_id
 _FUTURE_MS = NOW * 1_000 + 60_001
 
 REFUSALS = [

@@ -29,7 +29,7 @@ from rackstream.store.samples.batches import BatchStore
 from rackstream.types import Address, Epoch, Signature
 
 _true_part = ShardedEvidence._part
-_true_of_shards = BatchStore.of_shards
+_true_read_shards = BatchStore.read_shards
 _true_request = Proposer._request_signature
 _true_run_once = Proposer.run_once
 
@@ -49,7 +49,7 @@ async def _inflated(self: ShardedEvidence, *arguments: object) -> ClusterProposa
 
 
 async def _curtailed(self: BatchStore, *arguments, **options) -> dict[int, StoredBatches]:
-    held = await _true_of_shards(self, *arguments, **options)
+    held = await _true_read_shards(self, *arguments, **options)
     return held | {min(held): StoredBatches()}
 
 
@@ -97,5 +97,5 @@ if __name__ == "__main__":
         Proposer._request_signature = _request_another
         Proposer.run_once = _run_out_of_turn
     else:
-        BatchStore.of_shards = _curtailed
+        BatchStore.read_shards = _curtailed
     sys.exit(main())

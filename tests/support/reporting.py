@@ -117,7 +117,7 @@ def samples_of(
     """One sample per minute for each of the agent's GPUs; 300 W, all busy time is billable."""
     return [
         Sample(gpu.gpu_id, at_ms, busy_bps, busy_bps, WATTS * (at_ms % 10**12), 0)
-        for gpu in GPU_SETS[cluster_id].of_agent(agent.address)
+        for gpu in GPU_SETS[cluster_id].agent_gpus(agent.address)
         for at_ms in range(start_ms, end_ms, INTERVAL_MS)
     ]
 

@@ -31,7 +31,7 @@ def reading(minute: int, agent=AGENTS[0], *, of=None, **values) -> SignedBatch:
     at_ms = START_MS + minute * 60_000
     samples = [
         Sample(gpu.gpu_id, at_ms, 8_000, 7_000, 300 * at_ms, 0)._replace(**values)
-        for gpu in GPUS.of_agent((of or agent).address)
+        for gpu in GPUS.agent_gpus((of or agent).address)
     ]
     batch = SampleBatch.of(
         CLUSTER, agent.address, minute + 10, at_ms, EnergySource.METERED, samples

@@ -113,7 +113,7 @@ async def _registration(
         return
 
     now_ms = SystemClock().now_ms()
-    registered = gpus.of_agent(setup.agent)
+    registered = gpus.agent_gpus(setup.agent)
     current = [gpu for gpu in registered if gpu.in_service(now_ms, now_ms + 1)]
     if not current:
         yield bad(

@@ -148,4 +148,4 @@ class UnregisteredGpus:
         except (httpx.HTTPError, TimeoutError, InvalidInput) as error:
             _log.warning("no list of GPUs", reporter=reporter, reason=reason_of(error))
             return None
-        return frozenset(gpu.gpu_id for gpu in gpus.of_agent(self.signer.address))
+        return frozenset(gpu.gpu_id for gpu in gpus.agent_gpus(self.signer.address))

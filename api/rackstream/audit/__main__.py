@@ -174,7 +174,7 @@ async def _audit(
             workers=workers,
             shards=shards,
         )
-        return await audit.run([ClusterId(one) for one in arguments.cluster])
+        return await audit.run([ClusterId(number) for number in arguments.cluster])
     finally:
         await samples.close()
         await receipts.close()

@@ -38,7 +38,7 @@ def _lines(result: AuditResult, is_full: bool) -> Iterator[str]:
         counts = result.counts(section)
         if not any(counts.values()):
             continue
-        agrees, differs, unchecked = (counts[one] for one in Outcome)
+        agrees, differs, unchecked = (counts[outcome] for outcome in Outcome)
         yield f"{agrees:8,} {differs:8,} {unchecked:10,}  {_WORDS[section]}"
     if is_full:
         yield from _listed("Agrees", result.of(Outcome.AGREES))

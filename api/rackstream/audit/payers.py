@@ -59,7 +59,7 @@ class PayersReader(EventReader):
         """
         tx_receipt = await self._client.receipt_of(allocated.log)
         events = self._payments.decode_logs(tx_receipt.logs)
-        before = [one for one in events if one.position < allocated.position]
+        before = [event for event in events if event.position < allocated.position]
         try:
             if allocated.fields["gateway"] == self._settler.address:
                 paid = await self._settled(allocated, tx_receipt, before, newest)
@@ -76,10 +76,10 @@ class PayersReader(EventReader):
     ) -> Mapping[Address, int]:
         gateway, root = allocated.fields["gateway"], allocated.fields["receiptsRoot"]
         collections = [
-            one
-            for one in before
-            if one.name == "VouchersCollected"
-            and (one.fields["gateway"], one.fields["receiptsRoot"]) == (gateway, root)
+            event
+            for event in before
+            if event.name == "VouchersCollected"
+            and (event.fields["gateway"], event.fields["receiptsRoot"]) == (gateway, root)
         ]
         if not collections:
             # The account called `pay` with its own dollars.
@@ -91,18 +91,18 @@ class PayersReader(EventReader):
         vouchers, works, _ = arguments
         collected = breakdown_of(
             unpack_vouchers(vouchers, self._voucher_domain, gateway),
-            [Work(*one) for one in works],
+            [Work(*work) for work in works],
             collections[-1].fields["entries"],
             {
-                (one.fields["payer"], one.fields["key"]): one.fields["shortUsd6"]
-                for one in before
-                if one.name == "VoucherShort"
+                (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
+                for event in before
+                if event.name == "VoucherShort"
             },
         )
         paid: Counter[Address] = Counter()
-        for one in collected:
-            if one.work.cluster_id == self._cluster_id:
-                paid[one.payer] += one.collected_usd6
+        for part in collected:
+            if part.work.cluster_id == self._cluster_id:
+                paid[part.payer] += part.collected_usd6
         return paid
 
     async def _settled(
@@ -115,10 +115,10 @@ class PayersReader(EventReader):
         """Each payer's income in the settler's last event before `allocated`, less later
         credits."""
         settler_events = [
-            one
-            for one in self._settler.decode_logs(tx_receipt.logs)
-            if one.name in ("Settled", "Allocated", "PassedOn", "Swept")
-            and one.position < allocated.position
+            event
+            for event in self._settler.decode_logs(tx_receipt.logs)
+            if event.name in ("Settled", "Allocated", "PassedOn", "Swept")
+            and event.position < allocated.position
         ]
         last = settler_events[-1]
         if last.name == "Swept":
@@ -127,7 +127,7 @@ class PayersReader(EventReader):
             batch = ExactBatch.of(last.fields["entries"])
         else:
             batch = await self._settled_ahead(last)
-        credits = [one for one in before if one.name == "Credited" and one.position > last.position]
+        credits = [log for log in before if log.name == "Credited" and log.position > last.position]
         return batch.income_by_payer(credits[0].fields["entries"] if credits else [])
 
     async def _settled_ahead(self, closed: DecodedEvent) -> ExactBatch:
@@ -179,8 +179,8 @@ class PayersReader(EventReader):
                     self._settler, ("Swept",), self._start, newest, word(self._cluster_id)
                 )
             if sweep not in self._sweep_before:
-                async for one in self._sweeps:
-                    gateway, position = one.fields["gateway"], one.position
+                async for event in self._sweeps:
+                    gateway, position = event.fields["gateway"], event.position
                     later = self._oldest_sweep.get(gateway)
                     self._oldest_sweep[gateway] = position
                     if later is not None:

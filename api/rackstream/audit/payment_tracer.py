@@ -106,14 +106,14 @@ class PaymentTracer(TraceReader):
             for event in await self._collections(trace, root):
                 tx_receipt = await self._client.receipt_of(event.log)
                 collected = await self._collected_parts(event, tx_receipt)
-                work = await self._work(receipt, {one.work for one in collected})
+                work = await self._work(receipt, {part.work for part in collected})
                 paid = _paid(due, receipt.payer, receipt.key, collected, work)
                 if paid:
                     await self._add_step(
                         trace, Event.COLLECTED, event, paid, event.fields["collectedUsd6"]
                     )
                     collected_root = event.fields["receiptsRoot"]
-                    gross = sum(one.collected_usd6 for one in collected if one.work == work)
+                    gross = sum(part.collected_usd6 for part in collected if part.work == work)
                     await self._allocate(
                         trace, event, collected_root, tx_receipt, paid, incomes, (work, gross)
                     )
@@ -157,9 +157,9 @@ class PaymentTracer(TraceReader):
             )
         vouchers, works, _ = arguments
         short = {
-            (one.fields["payer"], one.fields["key"]): one.fields["shortUsd6"]
-            for one in self._payments.decode_logs(tx_receipt.logs)
-            if one.name == "VoucherShort"
+            (event.fields["payer"], event.fields["key"]): event.fields["shortUsd6"]
+            for event in self._payments.decode_logs(tx_receipt.logs)
+            if event.name == "VoucherShort"
         }
         unpacked = unpack_vouchers(vouchers, self._voucher_domain, event.fields["gateway"])
         named = [Work(ClusterId(cluster_id), Digest(model_id)) for cluster_id, model_id in works]
@@ -191,11 +191,11 @@ class PaymentTracer(TraceReader):
         """
         cluster_id = trace.proven.receipt.cluster_id
         events = [
-            one
-            for one in self._payments.decode_logs(tx_receipt.logs)
-            if one.fields.get("clusterId") == cluster_id
-            and one.fields.get("receiptsRoot") == root
-            and one.position > collected.position
+            event
+            for event in self._payments.decode_logs(tx_receipt.logs)
+            if event.fields.get("clusterId") == cluster_id
+            and event.fields.get("receiptsRoot") == root
+            and event.position > collected.position
         ]
         # Anyone can pay more income under the same root. The first event belongs to this call.
         allocated = _first(events, "IncomeAllocated")
@@ -209,39 +209,39 @@ class PaymentTracer(TraceReader):
         kept = paid * Fraction(fee, amount)
         trace.add_part(Part(Place.PLATFORM, kept))
         royalties = [
-            one
-            for one in events
-            if one.name == "RoyaltyAllocated" and one.position < allocated.position
+            event
+            for event in events
+            if event.name == "RoyaltyAllocated" and event.position < allocated.position
         ]
         income = paid - kept
-        for one in royalties:
-            work = Work(cluster_id, Digest(one.fields["modelId"]))
+        for royalty in royalties:
+            work = Work(cluster_id, Digest(royalty.fields["modelId"]))
             of_work, gross = of or (work, amount)
             if work == of_work:
-                part = one.fields["amountUsd6"] * paid / gross
-                trace.add_part(Part(Place.ROYALTY, part, who=one.fields["to"]))
+                part = royalty.fields["amountUsd6"] * paid / gross
+                trace.add_part(Part(Place.ROYALTY, part, who=royalty.fields["to"]))
                 income -= part
         outcome = min(
             (
-                one
-                for one in (*events, *self._received(tx_receipt, cluster_id, root))
-                if one.name in ("IncomeDeferred", "IncomeReceived")
-                and one.position > allocated.position
+                event
+                for event in (*events, *self._received(tx_receipt, cluster_id, root))
+                if event.name in ("IncomeDeferred", "IncomeReceived")
+                and event.position > allocated.position
             ),
             key=lambda event: event.position,
         )
-        sent = amount - fee - sum(one.fields["amountUsd6"] for one in royalties)
+        sent = amount - fee - sum(event.fields["amountUsd6"] for event in royalties)
         if outcome.name == "IncomeDeferred":
             forwarded = await self._events(
                 self._payments, ("IncomeForwarded",), collected.log.block_number,
                 trace.to.number, word(cluster_id), root,
             )  # fmt: skip
-            later = [one for one in forwarded if one.position > collected.position]
+            later = [event for event in forwarded if event.position > collected.position]
             if not later:
                 trace.add_part(Part(Place.DEFERRED, income))
                 return
             received = self._received(await self._client.receipt_of(later[0].log), cluster_id, root)
-            outcome = next(one for one in received if one.position > later[0].position)
+            outcome = next(event for event in received if event.position > later[0].position)
             sent = later[0].fields["amountUsd6"]
         arrived = income * Fraction(outcome.fields["amountUsd6"], sent)
         trace.add_part(Part(Place.STABLECOIN, income - arrived))
@@ -253,12 +253,12 @@ class PaymentTracer(TraceReader):
     ) -> list[DecodedEvent]:
         """The waterfall's IncomeReceived events under that root, in order."""
         return [
-            one
-            for one in self._waterfall.decode_logs(tx_receipt.logs)
-            if one.name == "IncomeReceived"
-            and one.fields["clusterId"] == cluster_id
-            and one.fields["payer"] == self._payments.address
-            and one.fields["ref"] == root
+            event
+            for event in self._waterfall.decode_logs(tx_receipt.logs)
+            if event.name == "IncomeReceived"
+            and event.fields["clusterId"] == cluster_id
+            and event.fields["payer"] == self._payments.address
+            and event.fields["ref"] == root
         ]
 
     # -- through the waterfall --------------------------------------------------------------------
@@ -336,8 +336,8 @@ class PaymentTracer(TraceReader):
             else:
                 payees[fields["owner"]] = fields["payee"]
         income.advance(trace.to.time)
-        for one in income.unstreamed():
-            trace.add_part(Part(Place.STREAMING, one.amount, until=one.ends_at))
+        for funding in income.unstreamed():
+            trace.add_part(Part(Place.STREAMING, funding.amount, until=funding.ends_at))
         for earner, amount in income.income().items():
             payee = earner.payee or payees.get(earner.owner, earner.owner)
             if earner.payee is not None:
@@ -368,7 +368,7 @@ def _paid(
     """The part of `due` that a collection paid: the channel's collected amount for the work, in
     proportion to the requested amount.
     """
-    mine = [one for one in collected if one[:3] == (payer, key, work)]
-    requested = sum(one.requested_usd6 for one in mine)
-    received = sum(one.collected_usd6 for one in mine)
+    mine = [part for part in collected if part[:3] == (payer, key, work)]
+    requested = sum(part.requested_usd6 for part in mine)
+    received = sum(part.collected_usd6 for part in mine)
     return received * due / max(due, Fraction(requested)) if received else NOTHING

@@ -141,9 +141,9 @@ class StuckPaymentFinder:
     ) -> list[StuckPayment]:
         """A cluster's stuck payments. Also checks the addresses of the additional `gateways`."""
         return [
-            *[one async for one in self._unswept(cluster_id, gateways)],
-            *[one async for one in self._unreported(cluster_id)],
-            *[one async for one in self._refused(cluster_id)],
+            *[stuck async for stuck in self._unswept(cluster_id, gateways)],
+            *[stuck async for stuck in self._unreported(cluster_id)],
+            *[stuck async for stuck in self._refused(cluster_id)],
         ]
 
     async def _unswept(
@@ -163,7 +163,7 @@ class StuckPaymentFinder:
                 )
 
     async def _unreported(self, cluster_id: ClusterId) -> AsyncIterator[StuckPayment]:
-        batches = [one for one in self._batches.items() if one[1].work.cluster_id == cluster_id]
+        batches = [item for item in self._batches.items() if item[1].work.cluster_id == cluster_id]
         if not batches:
             return
         patience = int(await self._settler.read("PENDING_SECONDS"))

@@ -49,11 +49,11 @@ class AuditResult:
 
     def counts(self, section: Section) -> Mapping[Outcome, int]:
         """The number of findings of a section by outcome."""
-        found = [one.outcome for one in self.findings if one.section is section]
+        found = [finding.outcome for finding in self.findings if finding.section is section]
         return {outcome: found.count(outcome) for outcome in Outcome}
 
     def of(self, outcome: Outcome) -> list[Finding]:
-        return [one for one in self.findings if one.outcome is outcome]
+        return [finding for finding in self.findings if finding.outcome is outcome]
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -64,11 +64,11 @@ class AuditResult:
             "samples": self.samples,
             "agrees": bool(self.of(Outcome.AGREES)) and not self.of(Outcome.DIFFERS),
             "counts": {
-                str(section): {str(one): count for one, count in self.counts(section).items()}
+                str(section): {str(kind): count for kind, count in self.counts(section).items()}
                 for section in Section
             },
             "warnings": [warning.to_json() for warning in self.warnings],
-            "findings": [one.to_json() for one in self.findings],
+            "findings": [finding.to_json() for finding in self.findings],
         }
 
 

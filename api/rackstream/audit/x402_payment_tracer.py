@@ -71,12 +71,12 @@ class X402PaymentTracer(TraceReader):
         if found is None:
             trace.add_part(Part(Place.DUE, value))
             return None
-        used, one, tx_receipt = found
-        trace.transfer = ExactTransfer(one.nonce, one.to, one.value)
-        settled = self._settled_in(tx_receipt, one, trace)
+        used, auth, tx_receipt = found
+        trace.transfer = ExactTransfer(auth.nonce, auth.to, auth.value)
+        settled = self._settled_in(tx_receipt, auth, trace)
         if settled is None:
-            await self._add_step(trace, Event.EXTERNAL, used, value, one.value)
-            return await self._swept(trace, used, one.to, value)
+            await self._add_step(trace, Event.EXTERNAL, used, value, auth.value)
+            return await self._swept(trace, used, auth.to, value)
         total = settled.event.fields["settledUsd6"]
         if settled.event.name == "Settled":
             await self._add_step(trace, Event.SETTLED, settled.event, value, total)
@@ -96,15 +96,15 @@ class X402PaymentTracer(TraceReader):
         )  # fmt: skip
         for event in events:
             nonce = Digest(event.fields["nonce"])
-            one = Authorization(receipt.payer, pay_to, receipt.promised_usd6, 0, 0, nonce)
-            if one.receipt_id == receipt.id:
+            auth = Authorization(receipt.payer, pay_to, receipt.promised_usd6, 0, 0, nonce)
+            if auth.receipt_id == receipt.id:
                 tx_receipt = await self._client.receipt_of(event.log)
-                if self._stablecoin.has_moved(tx_receipt.logs, one):
-                    return event, one, tx_receipt
+                if self._stablecoin.has_moved(tx_receipt.logs, auth):
+                    return event, auth, tx_receipt
         return None
 
     def _settled_in(
-        self, tx_receipt: Receipt, one: Authorization, trace: TraceBuilder
+        self, tx_receipt: Receipt, auth: Authorization, trace: TraceBuilder
     ) -> _Settled | None:
         receipt = trace.proven.receipt
         for event in self._settler.decode_logs(tx_receipt.logs):
@@ -115,7 +115,7 @@ class X402PaymentTracer(TraceReader):
                 receipt.cluster_id,
             ):
                 batch = ExactBatch.of(event.fields["entries"])
-                place = batch.index_of(one)
+                place = batch.index_of(auth)
                 if place is not None:
                     return _Settled(event, batch, place)
         return None
@@ -158,16 +158,16 @@ class X402PaymentTracer(TraceReader):
                 limit=to_hex(proven.root or b""),
             )
         # Only up to the settler's next event: a transaction may contain several batches.
-        positions = [one.position for one in self._settler.decode_logs(tx_receipt.logs)]
+        positions = [event.position for event in self._settler.decode_logs(tx_receipt.logs)]
         end = min((position for position in positions if position > usage.position), default=None)
         credited = [
-            one
-            for one in self._payments.decode_logs(tx_receipt.logs)
-            if one.name == "Credited"
-            and one.fields["receiptsRoot"] == root
-            and one.fields["from"] == self._settler.address
-            and one.position > usage.position
-            and (end is None or one.position < end)
+            event
+            for event in self._payments.decode_logs(tx_receipt.logs)
+            if event.name == "Credited"
+            and event.fields["receiptsRoot"] == root
+            and event.fields["from"] == self._settler.address
+            and event.position > usage.position
+            and (end is None or event.position < end)
         ]
         credit = 0
         if credited:

@@ -171,13 +171,13 @@ def _list(arguments: argparse.Namespace, settings: PayerSettings, terms: Terms) 
 def _print_receipts(found: Iterable[OwnReceipt]) -> int:
     total_usd6 = 0
     for own in found:
-        one = own.receipt
-        total_usd6 += one.charge_usd6
+        receipt = own.receipt
+        total_usd6 += receipt.charge_usd6
         print(
-            f"{one.id.hex()}  {utc(one.served_at)}  {exact_dollars(one.charge_usd6)}"
-            f"  {one.input_tokens}+{one.output_tokens} tokens  {one.model}"
+            f"{receipt.id.hex()}  {utc(receipt.served_at)}  {exact_dollars(receipt.charge_usd6)}"
+            f"  {receipt.input_tokens}+{receipt.output_tokens} tokens  {receipt.model}"
             f"  {'not collected' if own.batch_id is None else f'batch {own.batch_id}'}"
-            f"  key {short(one.key)}"
+            f"  key {short(receipt.key)}"
         )
     print(f"total {exact_dollars(total_usd6)}", file=sys.stderr)
     return 0

@@ -58,7 +58,7 @@ def receipts(
         query = {"limit": _PAGE} | ({} if before is None else {"before": before})
         page = get_json(http, "/v1/receipts", params=query, headers=_signed(terms, signer, payer))
         try:
-            found = [_own_receipt(one, terms) for one in page["receipts"]]
+            found = [_own_receipt(entry, terms) for entry in page["receipts"]]
             before = page["next"]
         except (InvalidInput, BadSignature, KeyError, TypeError) as error:
             raise GatewayUnavailable(http.base_url.host, f"invalid receipts: {error}") from None

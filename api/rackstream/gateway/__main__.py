@@ -74,8 +74,8 @@ def _check() -> int:
         deployment.stablecoin_address()
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
-    plan = checks.Plan(settings, signer.address, deployment)
-    return asyncio.run(findings.report(checks.examine(plan)))
+    setup = checks.Setup(settings, signer.address, deployment)
+    return asyncio.run(findings.report(checks.examine(setup)))
 
 
 def _serve(settings: GatewaySettings) -> int:

@@ -322,7 +322,7 @@ class Gateway:
         }
         if self.membership is None:
             return loops
-        waiting = {name: partial(self.membership.when_leading, one) for name, one in loops.items()}
+        waiting = {name: partial(self.membership.when_leading, run) for name, run in loops.items()}
         return {**waiting, "group": self.membership.run}
 
     def now(self) -> int:
@@ -424,10 +424,10 @@ class Gateway:
         while True:
             await asyncio.sleep(_SALES_SECONDS)
             servers = [
-                one for cluster in self.fleet.clusters for one in self.fleet.servers(cluster)
+                server for cluster in self.fleet.clusters for server in self.fleet.servers(cluster)
             ]
             answers = await asyncio.gather(*map(self._upstreams.is_answering, servers))
-            self._answers = {one.host: is_up for one, is_up in zip(servers, answers, strict=True)}
+            self._answers = {server.host: up for server, up in zip(servers, answers, strict=True)}
             self.metrics.servers(self._answers)
             is_leading = LEAD in self._owned
             self.metrics.uncollected.set(await self.collections.due_usd6() if is_leading else 0)

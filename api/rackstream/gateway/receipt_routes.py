@@ -124,7 +124,7 @@ async def get_batch(
         "Cache-Control": "public, max-age=31536000, immutable" if batch.is_final else "no-cache",
     }
     known = request.headers.get("if-none-match", "")
-    if known == "*" or etag in (one.strip().removeprefix("W/") for one in known.split(",")):
+    if known == "*" or etag in (tag.strip().removeprefix("W/") for tag in known.split(",")):
         return Response(status_code=304, headers=headers)
     return StreamingResponse(
         _encoded(batch, gateway.published_batches.leaves(batch)),
@@ -179,9 +179,9 @@ async def get_receipts(
     has_more = len(found) > limit and found[-1].stored.served_at + MAX_ANSWER_SECONDS >= since
     return {
         "receipts": [
-            receipt_shape(one.stored, None) | {"batch": one.batch_id}
-            for one in page
-            if one.stored.served_at >= since
+            receipt_shape(listed.stored, None) | {"batch": listed.batch_id}
+            for listed in page
+            if listed.stored.served_at >= since
         ],
         "next": page[-1].stored.id.hex() if has_more else None,
     }

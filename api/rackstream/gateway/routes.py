@@ -210,8 +210,8 @@ def _model(gateway: Gateway, model: str) -> dict[str, Any]:
         "object": "model",
         "created": min(served.quote.valid_from for served in served_models),
         "owned_by": "rackstream",
-        "kind": next((one.kind for one in reports if one.kind), None),
-        "contextLength": min(filter(None, (one.context_tokens for one in reports)), default=None),
+        "kind": next((report.kind for report in reports if report.kind), None),
+        "contextLength": min(filter(None, (info.context_tokens for info in reports)), default=None),
         "statement": (
             f"/v1/models/{quote(model)}/statement" if model in gateway.fleet.statements else None
         ),

@@ -144,7 +144,7 @@ def _stopped(made: list[str], stop: Sequence[str]) -> Completion | None:
     if not stop:
         return None
     text = "".join(made)
-    found = [(at, at + len(one)) for one in stop if (at := text.find(one)) >= 0]
+    found = [(at, at + len(mark)) for mark in stop if (at := text.find(mark)) >= 0]
     if not found:
         return None
     # The stop text that was completed first counts, as if the text were checked after each token.

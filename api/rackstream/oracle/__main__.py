@@ -104,8 +104,8 @@ def _check() -> int:
         schedule = settings.rule_schedule(deployment.switch_overs)
     except ConfigurationError as error:
         return findings.report_invalid_settings(error)
-    plan = preflight.Plan(settings, signer, transmitter, deployment, schedule)
-    return asyncio.run(findings.report(preflight.examine(plan)))
+    setup = preflight.Setup(settings, signer, transmitter, deployment, schedule)
+    return asyncio.run(findings.report(preflight.examine(setup)))
 
 
 def _prove_possession(settings: OracleSettings, operator: str) -> int:

@@ -56,7 +56,7 @@ _PREFIX: Final = "RACKSTREAM_ORACLE_"
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class Setup:
     """The settings and contracts of the reporter to check."""
 
     settings: OracleSettings
@@ -76,67 +76,70 @@ class Plan:
         return {peer: url for peer, url in self.settings.peers.items() if peer != self.account}
 
 
-async def examine(plan: Plan) -> AsyncIterator[Finding]:
+async def examine(setup: Setup) -> AsyncIterator[Finding]:
     """All findings, in the order in which the problems should be fixed."""
-    client = chain.connect(plan.settings, plan.deployment)
-    async with httpx.AsyncClient(timeout=plan.settings.peer_timeout_s) as http:
+    client = chain.connect(setup.settings, setup.deployment)
+    async with httpx.AsyncClient(timeout=setup.settings.peer_timeout_s) as http:
         try:
             is_chain_there = False
             async for finding in chain.nodes(client, _PREFIX):
                 is_chain_there = is_chain_there or finding.verdict is Verdict.GOOD
                 yield finding
             if is_chain_there:
-                async for finding in _on_chain(plan, client):
+                async for finding in _on_chain(setup, client):
                     yield finding
-            reporters = await _reporters(plan, client) if is_chain_there else ()
-            if reporters and plan.settings.platform_url:
-                plan = await _with_published_peers(plan, client)
-            async for finding in _keys(plan, reporters):
+            reporters = await _reporters(setup, client) if is_chain_there else ()
+            if reporters and setup.settings.platform_url:
+                setup = await _with_published_peers(setup, client)
+            async for finding in _keys(setup, reporters):
                 yield finding
             is_running, finding = await host_checks.port(
-                http, plan.settings, plan.account, _SERVICE
+                http, setup.settings, setup.account, _SERVICE
             )
             yield finding
             async for finding in host_checks.database(
-                plan.settings,
+                setup.settings,
                 client if is_chain_there else None,
-                plan.account,
-                plan.deployment.contracts["MetricsOracle"],
+                setup.account,
+                setup.deployment.contracts["MetricsOracle"],
                 _SERVICE,
                 is_running=is_running,
-                content=partial(_agents, plan),
+                content=partial(_agents, setup),
             ):
                 yield finding
-            async for finding in _peers(plan, http, reporters):
+            async for finding in _peers(setup, http, reporters):
                 yield finding
             if is_chain_there:
-                steps = {"gpus": lambda: _manifests(plan, client, http, is_running=is_running)}
+                steps = {"gpus": lambda: _manifests(setup, client, http, is_running=is_running)}
                 async for finding in run_steps(steps):
                     yield finding
-            now = await chain.now(plan.settings, client if is_chain_there else None)
-            async for finding in _rules(plan, http, epoch_at(now)):
+            now = await chain.now(setup.settings, client if is_chain_there else None)
+            async for finding in _rules(setup, http, epoch_at(now)):
                 yield finding
         finally:
             await client.close()
-            await plan.signer.close()
-            await plan.transmitter.close()
+            await setup.signer.close()
+            await setup.transmitter.close()
 
 
-async def _on_chain(plan: Plan, client: ChainClient) -> AsyncIterator[Finding]:
-    oracle, registry = _contracts(plan, client)
-    async for finding in chain.deployed(client, plan.deployment):
+async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
+    oracle, registry = _contracts(setup, client)
+    async for finding in chain.deployed(client, setup.deployment):
         yield finding
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
-        "blocks": lambda: chain.blocks(client, plan.settings.depth, _PREFIX),
+        "blocks": lambda: chain.blocks(client, setup.settings.depth, _PREFIX),
         "signing": lambda: chain.signing(
-            oracle, oracle_domain(plan.settings.chain_id, oracle.address)
+            oracle, oracle_domain(setup.settings.chain_id, oracle.address)
         ),
-        "reporter": lambda: _registration(oracle, plan.account),
+        "reporter": lambda: _registration(oracle, setup.account),
         "disputes": lambda: _dispute_window(oracle),
         "balance": lambda: host_checks.balance(
-            plan.settings, client, plan.transmitter.address, partial(planned_day, oracle, registry)
+            setup.settings,
+            client,
+            setup.transmitter.address,
+            partial(planned_day, oracle, registry),
         ),
-        "clock": lambda: chain.clock(client, plan.settings, MAX_CLOCK_LAG_SECONDS),
+        "clock": lambda: chain.clock(client, setup.settings, MAX_CLOCK_LAG_SECONDS),
     }
     async for finding in run_steps(steps):
         yield finding
@@ -169,27 +172,27 @@ async def _dispute_window(oracle: MetricsOracle) -> Finding:
     )
 
 
-def _contracts(plan: Plan, client: ChainClient) -> tuple[MetricsOracle, ClusterRegistry]:
-    deployment = plan.deployment
+def _contracts(setup: Setup, client: ChainClient) -> tuple[MetricsOracle, ClusterRegistry]:
+    deployment = setup.deployment
     return (
         MetricsOracle(client, deployment.address_of("MetricsOracle")),
         ClusterRegistry(client, deployment.address_of("ClusterRegistry")),
     )
 
 
-async def _reporters(plan: Plan, client: ChainClient) -> tuple[Address, ...]:
+async def _reporters(setup: Setup, client: ChainClient) -> tuple[Address, ...]:
     try:
-        return await _contracts(plan, client)[0].reporters()
+        return await _contracts(setup, client)[0].reporters()
     except RackstreamError:
         # The check `reporter` reports this failure.
         return ()
 
 
-async def _keys(plan: Plan, reporters: Sequence[Address]) -> AsyncIterator[Finding]:
+async def _keys(setup: Setup, reporters: Sequence[Address]) -> AsyncIterator[Finding]:
     """Show which accounts sign and transmit, and check that their keys are available. Signs
     nothing.
     """
-    signer, transmitter = plan.signer, plan.transmitter
+    signer, transmitter = setup.signer, setup.transmitter
     if transmitter.address == signer.address:
         yield good("keys", f"{signer.address} signs the reports and pays for transactions")
     else:
@@ -216,10 +219,10 @@ async def _keys(plan: Plan, reporters: Sequence[Address]) -> AsyncIterator[Findi
             yield good("keys", f"{account.place} has the key of {account.address}")
 
 
-async def _agents(plan: Plan, client: ChainClient, database: Database) -> AsyncIterator[Finding]:
+async def _agents(setup: Setup, client: ChainClient, database: Database) -> AsyncIterator[Finding]:
     """Find agents of measured clusters that send no samples, including those that never did."""
-    oracle, registry = _contracts(plan, client)
-    now = await chain.now(plan.settings, client)
+    oracle, registry = _contracts(setup, client)
+    now = await chain.now(setup.settings, client)
     batches, gpu_sets = BatchStore(database), GpuSetStore(database)
     for number in range(1, await registry.cluster_count() + 1):
         if not await oracle.next_epoch(number):
@@ -228,8 +231,8 @@ async def _agents(plan: Plan, client: ChainClient, database: Database) -> AsyncI
         known = await batches.progress(cluster_id, now * 1_000)
         sending = {
             agent
-            for agent, one in known.items()
-            if one.through_ms >= (now - SILENT_AFTER_SECONDS) * 1_000
+            for agent, progress in known.items()
+            if progress.through_ms >= (now - SILENT_AFTER_SECONDS) * 1_000
         }
         spec, _ = await registry.spec_at(number, epoch_at(now))
         manifest = await gpu_sets.table(cluster_id, Digest(spec.gpu_set_root))
@@ -267,19 +270,19 @@ def _sending(
     )
 
 
-async def _with_published_peers(plan: Plan, client: ChainClient) -> Plan:
-    settings, oracle = plan.settings, plan.deployment.address_of("MetricsOracle")
+async def _with_published_peers(setup: Setup, client: ChainClient) -> Setup:
+    settings, oracle = setup.settings, setup.deployment.address_of("MetricsOracle")
     directory = Directory(client, oracle, settings.platform_url)
     with suppress(RackstreamError):
         await directory.refresh()
     peers = directory.reporters | settings.peers
-    return replace(plan, settings=settings.model_copy(update={"peers": peers}))
+    return replace(setup, settings=settings.model_copy(update={"peers": peers}))
 
 
 async def _peers(
-    plan: Plan, http: httpx.AsyncClient, reporters: Sequence[Address]
+    setup: Setup, http: httpx.AsyncClient, reporters: Sequence[Address]
 ) -> AsyncIterator[Finding]:
-    others = plan.peers
+    others = setup.peers
     answers = await asyncio.gather(
         *(host_checks.running_account(http, url, _SERVICE) for url in others.values())
     )
@@ -298,7 +301,7 @@ async def _peers(
             yield good("peers", f"{address} answers at {host_of(url)}")
     if not reporters:
         return
-    unknown = [one for one in reporters if one != plan.account and one not in others]
+    unknown = [peer for peer in reporters if peer != setup.account and peer not in others]
     if len(reporters) - len(unknown) < quorum(len(reporters)):
         yield bad(
             "peers",
@@ -310,17 +313,17 @@ async def _peers(
 
 
 async def _manifests(
-    plan: Plan, client: ChainClient, http: httpx.AsyncClient, *, is_running: bool
+    setup: Setup, client: ChainClient, http: httpx.AsyncClient, *, is_running: bool
 ) -> Finding:
     """Find clusters with a current or scheduled GPU manifest that no reporter has. One reporter is
     enough, since it passes the manifest on."""
-    running = [Peer(one, url, http) for one, url in plan.peers.items()]
+    running = [Peer(peer, url, http) for peer, url in setup.peers.items()]
     if is_running:
         running.append(
-            Peer(plan.account, f"http://{plan.settings.host}:{plan.settings.port}", http)
+            Peer(setup.account, f"http://{setup.settings.host}:{setup.settings.port}", http)
         )
-    registry = _contracts(plan, client)[1]
-    epoch = epoch_at(await chain.now(plan.settings, client))
+    registry = _contracts(setup, client)[1]
+    epoch = epoch_at(await chain.now(setup.settings, client))
     missing, are_answering = [], False
     for number in range(1, await registry.cluster_count() + 1):
         if (await registry.cluster(number)).status is ClusterStatus.RETIRED:
@@ -364,9 +367,9 @@ async def _has_manifest(peer: Peer, cluster_id: int, root: Digest) -> bool | Non
         return None
 
 
-async def _rules(plan: Plan, http: httpx.AsyncClient, epoch: Epoch) -> AsyncIterator[Finding]:
+async def _rules(setup: Setup, http: httpx.AsyncClient, epoch: Epoch) -> AsyncIterator[Finding]:
     """The versions of the rules that this reporter and its peers use."""
-    schedule = plan.schedule
+    schedule = setup.schedule
     in_force = f"version {schedule.version_at(epoch)} of the rules is in force"
     switch_over = schedule.next_switch_over(epoch)
     if switch_over is None:
@@ -378,7 +381,7 @@ async def _rules(plan: Plan, http: httpx.AsyncClient, epoch: Epoch) -> AsyncIter
             f"{in_force}; version {schedule.version_at(switch_over)} takes effect with epoch"
             f" {switch_over} ({at:%Y-%m-%d %H:%M} UTC)",
         )
-    peers = [Peer(one, url, http) for one, url in plan.peers.items()]
+    peers = [Peer(peer, url, http) for peer, url in setup.peers.items()]
     findings = await asyncio.gather(*(_rules_of(peer, schedule, epoch) for peer in peers))
     for finding in findings:
         yield finding

@@ -116,16 +116,16 @@ class Trace:
     @property
     def start_ms(self) -> int:
         """The time of the first sample of any container, in the trace."""
-        return min(one.from_ms for one in self.series)
+        return min(series.from_ms for series in self.series)
 
     @property
     def end_ms(self) -> int:
         """The time of the last sample of any container, in the trace."""
-        return max(one.until_ms for one in self.series)
+        return max(series.until_ms for series in self.series)
 
     @property
     def samples(self) -> int:
-        return sum(len(one.at_ms) for one in self.series)
+        return sum(len(series.at_ms) for series in self.series)
 
     @property
     def notes(self) -> Iterator[str]:
@@ -189,9 +189,11 @@ def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> T
     if not by_identity:
         raise TableRefused("there is no row of data" if not rows else "no row has a value", row=2)
     repeated = sum(
-        _put_in_order(identity, one) for identity, one in by_identity.items() if not one.is_ordered
+        _put_in_order(identity, rows)
+        for identity, rows in by_identity.items()
+        if not rows.is_ordered
     )
-    left_out = tuple(sorted(name for name, one in by_identity.items() if len(one.at_ms) == 1))
+    left_out = tuple(sorted(name for name, rows in by_identity.items() if len(rows.at_ms) == 1))
     for identity in left_out:
         del by_identity[identity]
     if not by_identity:
@@ -201,7 +203,7 @@ def read_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) -> T
             value=len(left_out),
             limit=2,
         )
-    interval = _common_gap(one.at_ms for one in by_identity.values())[0]
+    interval = _common_gap(rows.at_ms for rows in by_identity.values())[0]
     remedy = table.timed.milliseconds_remedy
     if_milliseconds = f" If its times are milliseconds, {remedy}." if remedy else ""
     if interval > MAX_INTERVAL_MS:
@@ -268,27 +270,27 @@ def _check_identity(identity: str, row: int) -> None:
         raise TableRefused(f"the GPU's name {name} {rule}", row=row, value=name)
 
 
-def _put_in_order(identity: str, one: _Rows) -> int:
+def _put_in_order(identity: str, rows: _Rows) -> int:
     """Sort a container's rows by time and drop identical ones; returns how many were dropped."""
-    order = sorted(range(len(one.at_ms)), key=one.at_ms.__getitem__)
+    order = sorted(range(len(rows.at_ms)), key=rows.at_ms.__getitem__)
     kept: list[int] = []
     for index in order:
-        if kept and one.at_ms[kept[-1]] == one.at_ms[index]:
+        if kept and rows.at_ms[kept[-1]] == rows.at_ms[index]:
             first = kept[-1]
-            if one.busy_bps[first] != one.busy_bps[index]:
+            if rows.busy_bps[first] != rows.busy_bps[index]:
                 raise TableRefused(
-                    f"contradicts row {one.rows[first]}: container {identity} at"
-                    f" {one.at_ms[index]} ms is {one.busy_bps[first]} and {one.busy_bps[index]}"
+                    f"contradicts row {rows.rows[first]}: container {identity} at"
+                    f" {rows.at_ms[index]} ms is {rows.busy_bps[first]} and {rows.busy_bps[index]}"
                     " basis points busy; delete one of them, or save times with their seconds",
-                    row=one.rows[index],
-                    value=one.busy_bps[index],
-                    limit=one.busy_bps[first],
+                    row=rows.rows[index],
+                    value=rows.busy_bps[index],
+                    limit=rows.busy_bps[first],
                 )
         else:
             kept.append(index)
     repeated = len(order) - len(kept)
-    one.at_ms = array("q", map(one.at_ms.__getitem__, kept))
-    one.busy_bps = array("H", map(one.busy_bps.__getitem__, kept))
+    rows.at_ms = array("q", map(rows.at_ms.__getitem__, kept))
+    rows.busy_bps = array("H", map(rows.busy_bps.__getitem__, kept))
     return repeated
 
 
@@ -314,8 +316,8 @@ def _common_gap(times: Iterable[array[int]]) -> tuple[int, int, int]:
     raise AssertionError("the median lies within its group")
 
 
-def _interval(one: _Rows, file_interval: int) -> int:
-    gap, alike, gaps = _common_gap([one.at_ms])
+def _interval(rows: _Rows, file_interval: int) -> int:
+    gap, alike, gaps = _common_gap([rows.at_ms])
     is_own = gaps >= MIN_OWN_GAPS and 2 * alike > gaps and gap <= MAX_INTERVAL_MS
     return max(gap if is_own else file_interval, MIN_SAMPLE_INTERVAL_MS)
 
@@ -325,8 +327,8 @@ def _pieces(interval: int) -> int:
     return -(-interval // MAX_SAMPLE_INTERVAL_MS)
 
 
-def _series(identity: str, one: _Rows, interval: int) -> TraceSeries:
-    series = TraceSeries(identity, one.at_ms, one.busy_bps, min(interval, MAX_SAMPLE_INTERVAL_MS))
+def _series(identity: str, rows: _Rows, interval: int) -> TraceSeries:
+    series = TraceSeries(identity, rows.at_ms, rows.busy_bps, min(interval, MAX_SAMPLE_INTERVAL_MS))
     return series if interval <= MAX_SAMPLE_INTERVAL_MS else _held(series, interval)
 
 

@@ -130,12 +130,12 @@ class Replay:
         self._is_billable = is_billable
         self._playbacks = [
             _Playback(
-                one,
-                self.start_ms - (one.from_ms if is_repeated else trace.start_ms),
+                gpu,
+                self.start_ms - (gpu.from_ms if is_repeated else trace.start_ms),
                 power,
                 is_repeated,
             )
-            for one in series
+            for gpu in series
         ]
 
     def next_after(self, after_ms: int) -> int | None:
@@ -182,12 +182,12 @@ def gpu_set_of_trace(
         cluster_id,
         (
             GpuRecord(
-                uuid=one.identity,
+                uuid=gpu.identity,
                 agent=agents[index % len(agents)],
-                from_ms=start_ms if is_repeated else one.from_ms + shift_ms,
-                until_ms=STILL_IN_SERVICE_MS if is_repeated else one.until_ms + shift_ms,
-                sample_interval_ms=one.interval_ms,
+                from_ms=start_ms if is_repeated else gpu.from_ms + shift_ms,
+                until_ms=STILL_IN_SERVICE_MS if is_repeated else gpu.until_ms + shift_ms,
+                sample_interval_ms=gpu.interval_ms,
             )
-            for index, one in enumerate(trace.series)
+            for index, gpu in enumerate(trace.series)
         ),
     )

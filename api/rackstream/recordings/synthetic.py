@@ -42,7 +42,7 @@ def self_made_trace(gpus: int = 24, hours: int = 24, interval_seconds: int = 60)
     OutOfRange.
     """
     series = tuple(_all_series(gpus, hours, interval_seconds))
-    rows = sum(len(one.at_ms) for one in series)
+    rows = sum(len(track.at_ms) for track in series)
     return Trace(SELF_MADE, series, rows, 0, 0, (), interval_seconds * 1_000)
 
 

@@ -259,14 +259,14 @@ class ChainIndexStore:
     async def add_contracts(self, contracts: Iterable[IndexedContract]) -> None:
         """Read the events of further contracts from now on."""
         async with self.database.writing() as connection:
-            for one in contracts:
+            for contract in contracts:
                 await connection.execute(
                     text(
                         "insert into chain_contracts values"
                         " (:address, :name, :cluster_id, :known_since, :next_block)"
                         " on conflict do nothing"
                     ),
-                    row_of(one, address=address_bytes(one.address)),
+                    row_of(contract, address=address_bytes(contract.address)),
                 )
 
     async def advance(self, batch: IndexBatch, before: IndexedBlock | None) -> None:
@@ -342,9 +342,9 @@ async def _add_blocks(connection: AsyncConnection, blocks: Sequence[IndexedBlock
             " cast(:hashes as bytea[]), cast(:times as bigint[])) on conflict do nothing"
         ),
         {
-            "numbers": [one.number for one in blocks],
-            "hashes": [one.hash for one in blocks],
-            "times": [one.time for one in blocks],
+            "numbers": [block.number for block in blocks],
+            "hashes": [block.hash for block in blocks],
+            "times": [block.time for block in blocks],
         },
     )
 
@@ -382,10 +382,10 @@ async def _copy(
             await copy.write_row(row)
 
 
-def _event_row(one: StoredEvent) -> Sequence[Any]:
+def _event_row(event: StoredEvent) -> Sequence[Any]:
     return (
-        one.block_number, one.log_index, address_bytes(one.contract), one.cluster_id, one.tx_hash,
-        one.topics, one.data,
+        event.block_number, event.log_index, address_bytes(event.contract), event.cluster_id,
+        event.tx_hash, event.topics, event.data,
     )  # fmt: skip
 
 
@@ -406,10 +406,10 @@ def _split_row(entry: tuple[ClusterId, int, SplitTotals]) -> Sequence[Any]:
     )  # fmt: skip
 
 
-def _payment_row(one: StoredPayment) -> Sequence[Any]:
+def _payment_row(payment: StoredPayment) -> Sequence[Any]:
     return (
-        one.block_number, one.log_index, one.cluster_id, one.kind, address_bytes(one.account),
-        address_bytes(one.paid_to), one.amount_usd6,
+        payment.block_number, payment.log_index, payment.cluster_id, payment.kind,
+        address_bytes(payment.account), address_bytes(payment.paid_to), payment.amount_usd6,
     )  # fmt: skip
 
 

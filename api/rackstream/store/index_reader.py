@@ -272,7 +272,7 @@ class IndexSnapshot:
         """
         block, log_index = before or _NEWEST_PLACE
         me = address_bytes(account)
-        lost = [one for one in zip(*await self._family(account), strict=True) if one[1] != me]
+        lost = [pair for pair in zip(*await self._family(account), strict=True) if pair[1] != me]
         rows = await self._rows(
             _PAYMENTS, account=me, block=block, log_index=log_index, limit=limit, sales=sales,
             clusters=[cluster for cluster, _ in lost], accounts=[wallet for _, wallet in lost],

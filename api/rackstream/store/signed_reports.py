@@ -49,7 +49,7 @@ class SignedReportStore:
             added = await connection.scalar(_ADD, values)
         return added is not None
 
-    async def of_round(
+    async def list_round(
         self, reporter_set_id: int, epoch: Epoch, round_: int, signer: Address
     ) -> list[SignedReport]:
         """The reports that `signer` signed in a round, in order of arrival."""
@@ -69,7 +69,7 @@ class SignedReportStore:
         )
         return int(row[0])
 
-    async def of_epoch(self, reporter_set_id: int, epoch: Epoch) -> list[SignedReport]:
+    async def list_epoch(self, reporter_set_id: int, epoch: Epoch) -> list[SignedReport]:
         """All signed reports for an epoch, by round and in order of arrival."""
         rows = await self._database.rows(_OF_EPOCH, set_id=reporter_set_id, epoch=epoch)
         return [_signed(row) for row in rows]
@@ -87,7 +87,7 @@ class SignedReportStore:
         return [
             (
                 to_address(row.signer),
-                await self.of_round(
+                await self.list_round(
                     row.reporter_set_id, Epoch(row.epoch), row.round, to_address(row.signer)
                 ),
             )

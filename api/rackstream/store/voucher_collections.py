@@ -220,7 +220,7 @@ class CollectionStore:
         hashes = await self._database.read(
             select(receipts.c.hash).where(receipts.c.collection_id == collection_id)
         )
-        return record_of(Collection, row), [Digest(one.hash) for one in hashes]
+        return record_of(Collection, row), [Digest(leaf.hash) for leaf in hashes]
 
 
 async def _add_collected(connection: AsyncConnection, amounts: Mapping[Place, int]) -> None:

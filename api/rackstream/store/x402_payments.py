@@ -206,14 +206,14 @@ class ExactPaymentStore:
         A known payer and nonce are rejected, with one exception: a payment that failed and was then
         settled externally is accepted again.
         """
-        one = taken.authorization
+        auth = taken.authorization
         adding = insert_once(exact_payments).values(
-            payer=address_bytes(one.payer),
-            nonce=one.nonce,
-            pay_to=address_bytes(one.to),
-            value_usd6=one.value,
-            valid_after=one.valid_after,
-            valid_before=one.valid_before,
+            payer=address_bytes(auth.payer),
+            nonce=auth.nonce,
+            pay_to=address_bytes(auth.to),
+            value_usd6=auth.value,
+            valid_after=auth.valid_after,
+            valid_before=auth.valid_before,
             signature=taken.payment.signature,
             cluster_id=taken.cluster_id,
             model_id=taken.model_id,
@@ -245,13 +245,13 @@ class ExactPaymentStore:
             added = await connection.scalar(adding.returning(exact_payments.c.from_block))
         return added is not None
 
-    async def delete(self, one: Authorization) -> None:
+    async def delete(self, auth: Authorization) -> None:
         """Delete a payment for which nothing was served, so that it can be used again."""
-        await self._database.write(delete(exact_payments).where(_HAS_KEY, _UNORDERED), _key(one))
+        await self._database.write(delete(exact_payments).where(_HAS_KEY, _UNORDERED), _key(auth))
 
     async def schedule(
         self,
-        one: Authorization,
+        auth: Authorization,
         kind: SettlementKind,
         used_usd6: int | None = None,
         receipt_hash: Digest | None = None,
@@ -267,12 +267,12 @@ class ExactPaymentStore:
             "used_usd6": used_usd6,
             "receipt_hash": receipt_hash,
         }
-        await self._database.write(_SCHEDULE, _key(one) | values)
+        await self._database.write(_SCHEDULE, _key(auth) | values)
 
-    async def record_usage(self, one: Authorization, used_usd6: int, receipt_hash: Digest) -> None:
+    async def record_usage(self, auth: Authorization, used_usd6: int, receipt_hash: Digest) -> None:
         """Record the usage of a payment that was settled ahead; no effect if it is known."""
         await self._database.write(
-            _RECORD_USAGE, _key(one) | {"used_usd6": used_usd6, "receipt_hash": receipt_hash}
+            _RECORD_USAGE, _key(auth) | {"used_usd6": used_usd6, "receipt_hash": receipt_hash}
         )
 
     async def find(self, payer: Address, nonce: Digest) -> AcceptedPayment | None:
@@ -309,8 +309,8 @@ class ExactPaymentStore:
         Payments that are not for a cluster of this gateway come last.
         """
         waiting = await self._payments(_DUE)
-        waiting.sort(key=lambda one: one.kind is SettlementKind.PLAIN)
-        together = [one for one in waiting if _group(one) == _group(waiting[0])]
+        waiting.sort(key=lambda payment: payment.kind is SettlementKind.PLAIN)
+        together = [payment for payment in waiting if _group(payment) == _group(waiting[0])]
         return together[:limit]
 
     async def form(
@@ -342,9 +342,9 @@ class ExactPaymentStore:
                 )
                 .returning(exact_batches.c.id)
             )
-            for place, one in enumerate(payments):
+            for place, payment in enumerate(payments):
                 values = {"state": PaymentState.SETTLING, "batch_id": batch_id, "place": place}
-                await connection.execute(_UPDATE, _key(one.authorization) | values)
+                await connection.execute(_UPDATE, _key(payment.authorization) | values)
 
     async def open_batches(self) -> list[Batch]:
         """The batches with a pending transaction, oldest first."""
@@ -354,14 +354,14 @@ class ExactPaymentStore:
         """The batches that were settled ahead and whose usage is now completely known."""
         return await self._batches(_USED_BATCHES)
 
-    async def of_batch(self, batch_id: int) -> list[AcceptedPayment]:
+    async def payments_in(self, batch_id: int) -> list[AcceptedPayment]:
         """The payments of a batch, in order."""
         found = await self._payments(_OF_BATCH, batch_id=batch_id)
-        return sorted(found, key=lambda one: one.place or 0)
+        return sorted(found, key=lambda payment: payment.place or 0)
 
     async def settle(
         self,
-        one: Authorization,
+        auth: Authorization,
         state: PaymentState,
         *,
         tx_hash: Digest | None = None,
@@ -369,7 +369,7 @@ class ExactPaymentStore:
     ) -> None:
         """Update a payment's state."""
         await self._database.write(
-            _UPDATE, _key(one) | {"state": state, "tx_hash": tx_hash, "reason": reason}
+            _UPDATE, _key(auth) | {"state": state, "tx_hash": tx_hash, "reason": reason}
         )
 
     async def move(
@@ -401,16 +401,16 @@ class ExactPaymentStore:
         return [_batch(row) for row in await self._database.rows(query, **values)]
 
 
-def _key(one: Authorization) -> dict[str, object]:
-    return {"of_payer": address_bytes(one.payer), "of_nonce": one.nonce}
+def _key(auth: Authorization) -> dict[str, object]:
+    return {"of_payer": address_bytes(auth.payer), "of_nonce": auth.nonce}
 
 
 def _joined(leaves: Collection[Digest]) -> bytes | None:
     return b"".join(sorted(leaves)) or None
 
 
-def _group(one: AcceptedPayment) -> tuple[SettlementKind | None, ClusterId | None, Digest]:
-    return one.kind, one.cluster_id, one.model_id
+def _group(payment: AcceptedPayment) -> tuple[SettlementKind | None, ClusterId | None, Digest]:
+    return payment.kind, payment.cluster_id, payment.model_id
 
 
 def _payment(row: Row[*tuple[Any, ...]]) -> AcceptedPayment:

@@ -22,7 +22,7 @@ from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.formatting import exact_dollars
-from rackstream.gateway.preflight.checks import Plan, examine
+from rackstream.gateway.preflight.checks import Setup, examine
 from rackstream.service.preflight.findings import Finding, Verdict
 from rackstream.settings import ClockKind, GatewaySettings
 from rackstream.store.database import Database
@@ -100,7 +100,7 @@ def database_url(postgres: EmbeddedPostgres) -> str:
 
 
 @pytest.fixture
-def plan(shop: Shop, deployment: Deployment, database_url: str, tmp_path: Path) -> Plan:
+def plan(shop: Shop, deployment: Deployment, database_url: str, tmp_path: Path) -> Setup:
     """The plan of a second gateway without any problem."""
     rpc(shop.anvil.port, "anvil_setBalance", ACCOUNT.address, hex(10**20))
     settings = GatewaySettings.model_construct(
@@ -113,31 +113,31 @@ def plan(shop: Shop, deployment: Deployment, database_url: str, tmp_path: Path) 
         clock=ClockKind.CHAIN,
         refund_day_usd6=USD,
     )
-    return Plan(settings, ACCOUNT.address, deployment)
+    return Setup(settings, ACCOUNT.address, deployment)
 
 
-def changed(plan: Plan, **settings: object) -> Plan:
+def changed(plan: Setup, **settings: object) -> Setup:
     return replace(plan, settings=plan.settings.model_copy(update=settings))
 
 
-def everything(plan: Plan) -> list[Finding]:
+def everything(plan: Setup) -> list[Finding]:
     async def collect() -> list[Finding]:
         return [finding async for finding in examine(plan)]
 
     return asyncio.run(collect())
 
 
-def found(plan: Plan, subject: str) -> list[Finding]:
+def found(plan: Setup, subject: str) -> list[Finding]:
     return [finding for finding in everything(plan) if finding.subject == subject]
 
 
-def told(plan: Plan, verdict: Verdict, subject: str) -> str:
+def told(plan: Setup, verdict: Verdict, subject: str) -> str:
     """The only finding with this subject and verdict."""
     (text,) = [one.text for one in found(plan, subject) if one.verdict is verdict]
     return text
 
 
-def bad_subjects(plan: Plan) -> list[str]:
+def bad_subjects(plan: Setup) -> list[str]:
     return [one.subject for one in everything(plan) if one.verdict is BAD]
 
 
@@ -436,7 +436,7 @@ def run(environment: Mapping[str, str], **changes: str | None) -> tuple[int, str
 
 
 @pytest.fixture
-def environment(plan: Plan, shop: Shop, tmp_path: Path) -> Mapping[str, str]:
+def environment(plan: Setup, shop: Shop, tmp_path: Path) -> Mapping[str, str]:
     """The plan as environment variables."""
     folder = tmp_path / "deployments"
     folder.mkdir()

@@ -160,7 +160,7 @@ def test_agents__by_window__are_those_of_gpus_in_service():
     assert gpus.agents(0, 1_001) == {AGENT}
     assert gpus.agents(4_999, 5_001) == {AGENT, OTHER_AGENT}
     assert gpus.agents(5_000, 9_000) == {OTHER_AGENT}
-    assert gpus.of_agent(OTHER_AGENT) == (later,)
+    assert gpus.agent_gpus(OTHER_AGENT) == (later,)
     assert gpus.get(gpu_id_of("GPU-2")) == later
     assert gpus.get(gpu_id_of("GPU-3")) is None
     assert len(gpus) == 2

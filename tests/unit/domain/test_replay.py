@@ -123,7 +123,7 @@ def test_gpu_set_of_trace__agents__are_those_of_the_parts():
     gpus = gpu_set_of_trace(ClusterId(1), TRACE, AGENTS[:2], anchor_ms=ANCHOR_MS)
     for part, agent in enumerate(AGENTS[:2]):
         spoken_for = {one.gpu_id for one in TRACE.part(part, 2)}
-        assert {gpu.gpu_id for gpu in gpus.of_agent(agent)} == spoken_for
+        assert {gpu.gpu_id for gpu in gpus.agent_gpus(agent)} == spoken_for
 
 
 def test_gpu_set_of_trace__windows__are_first_to_last_sample():

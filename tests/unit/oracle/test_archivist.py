@@ -88,7 +88,7 @@ class Site:
     async def minutes(self, store, first=-5, until=180):
         """Of the readings that a store returns for these minutes."""
         window = START_MS + first * 60_000, START_MS + until * 60_000
-        found = (await store.of_shards(CLUSTER, [SHARD], *window))[SHARD]
+        found = (await store.read_shards(CLUSTER, [SHARD], *window))[SHARD]
         minutes = {it.signed.batch.sequence - 10 for it in batches_in(found)}
         return sorted(minute for minute in minutes if first <= minute < until)
 
@@ -138,7 +138,7 @@ async def test_run_once__final_hours__leave_the_database_and_are_still_read(site
 
 async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterwards(site):
     window = START_MS - 300_000, START_MS + HOUR_MS
-    stored = (await site.batches.of_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
+    stored = (await site.batches.read_shards(CLUSTER, [SHARD], *window, signed=False))[SHARD]
     closed = close_shard(Roster.of(GPUS), stored, EPOCH, ())
     assert len(closed.block_ids) == 2
     await site.closed.add(CLUSTER, EPOCH, {SHARD: closed})
@@ -158,7 +158,7 @@ async def test_run_once__shard_closed_from_blocks__names_the_same_batches_afterw
 async def test_run_once__during_a_close__the_shard_is_stored_only_from_the_archive(site):
     async def close():
         window = START_MS - 300_000, START_MS + HOUR_MS
-        stored = (await site.batches.of_shards(CLUSTER, [SHARD], *window))[SHARD]
+        stored = (await site.batches.read_shards(CLUSTER, [SHARD], *window))[SHARD]
         return {SHARD: close_shard(Roster.of(GPUS), stored, EPOCH, ())}
 
     overtaken = await close()

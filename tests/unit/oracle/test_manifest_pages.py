@@ -166,4 +166,4 @@ async def test_get_gpus__whole_streamed_paged_or_by_agent__the_same_gpus(reporte
     assert (await reporter.http.get(PATH, params={"page": 6})).json()["limit"] is not None
     for agent in (*AGENTS, to_address(bytes(20))):
         answer = await reporter.http.get(PATH, params={"agent": agent})
-        assert GpuSet.from_manifest(answer.content).gpus == GPUS.of_agent(agent)
+        assert GpuSet.from_manifest(answer.content).gpus == GPUS.agent_gpus(agent)

@@ -120,7 +120,7 @@ def proposer_with(
         "epoch_batches": SimpleNamespace(are_closed=_is_so),
         "evidence": None,
         "schedule": schedule_of({}, {}),
-        "report_signer": SimpleNamespace(of_round=proposal, sign=sign, may_sign=lambda *_: True),
+        "report_signer": SimpleNamespace(promised_in=proposal, sign=sign, may_sign=lambda *_: True),
         "equivocation_detector": SimpleNamespace(record_report=_nothing),
     }
     return Proposer(

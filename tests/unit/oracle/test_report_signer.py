@@ -98,7 +98,7 @@ async def test_sign__signer_called__report_stored_before(setup):
     signature = await setup.report_signer.sign(PROPOSAL)
     assert signature == KEY.sign(PROPOSAL.report.digest(DOMAIN))
     assert setup.signer.promised_before == [PROPOSAL.root]
-    assert [one.signature for one in await setup.report_signer.of_epoch(SET, EPOCH)] == [signature]
+    assert [one.signature for one in await setup.report_signer.signed_in(SET, EPOCH)] == [signature]
     assert setup.closed.epochs == [(CLUSTER, EPOCH)]
 
 
@@ -119,14 +119,14 @@ async def test_sign__answer_lost__no_other_report_of_the_round_is_signed(setup):
     assert refusal.value.reason == "signed-another"
     assert setup.signer.requests == [PROPOSAL.report.digest(DOMAIN)]
     # Peers only receive signed reports.
-    assert await setup.report_signer.of_epoch(SET, EPOCH) == []
+    assert await setup.report_signer.signed_in(SET, EPOCH) == []
 
 
 async def test_sign__answer_lost__the_same_report_is_signed_later(setup):
     await setup.fail()
     await setup.fail()
     setup.restart()
-    assert await setup.report_signer.of_round(SET, EPOCH, 0, frozenset({CLUSTER})) == PROPOSAL
+    assert await setup.report_signer.promised_in(SET, EPOCH, 0, frozenset({CLUSTER})) == PROPOSAL
     setup.signer.loses_answers = False
     assert await setup.report_signer.sign(PROPOSAL) == KEY.sign(PROPOSAL.report.digest(DOMAIN))
 

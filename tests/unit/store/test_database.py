@@ -152,7 +152,7 @@ async def test_migrate__sample_batches_as_json__are_read_whole_with_the_agents_p
 
     database = Database(url)
     await database.migrate()
-    stored = await BatchStore(database).of_shards(1, [0x11], 0, 10 * hour_ms)
+    stored = await BatchStore(database).read_shards(1, [0x11], 0, 10 * hour_ms)
     async with CommitStore(database).commit() as commit:
         await commit.lock([key_of(batches[0].batch)], create=[])
         (state,) = commit.agents.values()
@@ -190,7 +190,7 @@ async def test_migrate__block_in_one_frame__is_read_whole(url):
 
     database = Database(url)
     await database.migrate()
-    stored = await BatchStore(database).of_shards(1, [17], 0, 10)
+    stored = await BatchStore(database).read_shards(1, [17], 0, 10)
     await database.close()
     packed = header + b"".join(SAMPLE.pack(*sample) for sample in samples)
     assert list(batches_in(stored[17])) == list(unpack_batches(packed))

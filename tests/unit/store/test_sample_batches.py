@@ -87,7 +87,7 @@ async def test_of_window__declarations__includes_each_agents_first_complete_one(
     later = record(4, END_MS + 9)
     others = record(1, END_MS + 3, agent=OTHER)
     await fill(store, later, closing, inside, half, others)
-    found = await store.of_window([CLUSTER], START_MS, END_MS)
+    found = await store.list_window([CLUSTER], START_MS, END_MS)
     assert {entry.id for entry in found} == {inside.id, closing.id, others.id}
 
 
@@ -101,7 +101,7 @@ async def test_of_window__two_clusters__equals_separate_queries(store):
         record(3, END_MS, cluster_id=second),
         record(3, END_MS, cluster_id=ClusterId(3)),
     )
-    found = await store.of_window([CLUSTER, second], START_MS, END_MS)
+    found = await store.list_window([CLUSTER, second], START_MS, END_MS)
     assert sorted(entry.id for entry in found) == sorted([kept[0], kept[1], kept[3]])
     assert {entry.cluster_id for entry in found} == {CLUSTER, second}
 

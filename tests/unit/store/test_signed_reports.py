@@ -30,8 +30,8 @@ def store(database: Database) -> SignedReportStore:
 async def test_add__received_twice__is_stored_once(store):
     assert await store.add(FIRST, REPORT, digest(1), 5)
     assert not await store.add(FIRST, REPORT, digest(1), 6)
-    assert await store.of_round(1, EPOCH, 0, FIRST) == [REPORT]
-    assert await store.of_epoch(1, EPOCH) == [REPORT]
+    assert await store.list_round(1, EPOCH, 0, FIRST) == [REPORT]
+    assert await store.list_epoch(1, EPOCH) == [REPORT]
     assert await store.repeated(9) == []
 
 

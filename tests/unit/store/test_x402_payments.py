@@ -119,7 +119,7 @@ async def test_form__due_payments__is_the_open_batch_until_closed(store):
     assert await store.due(9) == []
     (batch,) = await store.open_batches()
     assert (batch.target, batch.calldata, batch.purpose) == (TARGET, b"call", f"settle/{batch.id}")
-    inside = await store.of_batch(batch.id)
+    inside = await store.payments_in(batch.id)
     assert [(one.place, one.taken_at_ms) for one in inside] == [(0, 1), (1, 2)]
 
     await store.settle(inside[0].authorization, PaymentState.SETTLED, tx_hash=RECEIPT)

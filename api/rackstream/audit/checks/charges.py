@@ -90,12 +90,12 @@ class Charges:
         self._given = Counter[KeyChannel]()
         self._under_root: dict[tuple[Address, Digest], list[Digest]] = {}
         self._exact: dict[tuple[Address, bytes], KnownReceipt] = {}
-        for leaf, one in receipts.items():
-            self._given[one.channel] += one.charge_usd6
-            if one.root is not None:
-                self._under_root.setdefault((one.gateway, one.root), []).append(leaf)
-            if one.key == NOBODY:
-                self._exact[one.gateway, one.id] = one
+        for leaf, receipt in receipts.items():
+            self._given[receipt.channel] += receipt.charge_usd6
+            if receipt.root is not None:
+                self._under_root.setdefault((receipt.gateway, receipt.root), []).append(leaf)
+            if receipt.key == NOBODY:
+                self._exact[receipt.gateway, receipt.id] = receipt
         self._charged = Counter[KeyChannel]()
         self._reported = Counter[KeyChannel]()
         self._unknown: set[Address] = set()
@@ -125,7 +125,7 @@ class Charges:
                 self.counted.add(leaf)
                 self._charged[receipt.channel] += receipt.charge_usd6
 
-    def of_vouchers(self, collected_usd6: Mapping[KeyChannel, int], at: int) -> Comparison:
+    def compare_vouchers(self, collected_usd6: Mapping[KeyChannel, int], at: int) -> Comparison:
         """Compare keys by the total that each has paid up to a collection at Unix second `at`. An
         excess is reported once.
         """
@@ -152,7 +152,7 @@ class Charges:
             return True
         return at <= self._listed_until.get(channel, -1)
 
-    def of_x402(
+    def compare_x402(
         self,
         gateway: Address,
         batch: ExactBatch,
@@ -171,9 +171,9 @@ class Charges:
         under_root = frozenset(leaves or ())
         unexplained = under_root - self.counted
         payments = [
-            (one, Digest(one.nonce.to_bytes(32))) for one in batch.payments if one is not None
+            (paid, Digest(paid.nonce.to_bytes(32))) for paid in batch.payments if paid is not None
         ]
-        unused = {unused_hash_of(one.payer, nonce) for one, nonce in payments}
+        unused = {unused_hash_of(paid.payer, nonce) for paid, nonce in payments}
         is_complete = leaves is not None and unexplained <= unused
         charged, incomplete = Counter[Address](), set[Address]()
         for payment, nonce in payments:

@@ -65,11 +65,11 @@ class EventStream:
         """Raises Unavailable or ChainError."""
         if not self._known:
             return
-        topics: list[bytes | Sequence[bytes] | None] = [sorted({one[1] for one in self._known})]
+        topics: list[bytes | Sequence[bytes] | None] = [sorted({key[1] for key in self._known})]
         if self._first_indexed:
             topics.append(list(self._first_indexed))
         logs = self._client.past_logs(
-            addresses=sorted({one[0] for one in self._known}),
+            addresses=sorted({key[0] for key in self._known}),
             topics=topics,
             from_block=self._start,
             to_block=self._to,

@@ -95,8 +95,8 @@ class FinancingCheck:
     async def _cluster(self, cluster_id: ClusterId, seller: Seller) -> AsyncIterator[Finding]:
         block = self._to.number
         addresses = await seller.vehicle.read("facilities", block=block)
-        facilities = [Contract(self._platform.client, one, "Facility") for one in addresses]
-        financing = _Financing(cluster_id, {one: _Loan() for one in addresses})
+        facilities = [Contract(self._platform.client, address, "Facility") for address in addresses]
+        financing = _Financing(cluster_id, {address: _Loan() for address in addresses})
         wanted: dict[Contract, Sequence[str]] = dict.fromkeys(facilities, _LOAN_EVENTS)
         wanted[seller.vehicle] = ("ClusterWoundUp",)
         if seller.auction is not None:

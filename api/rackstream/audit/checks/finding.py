@@ -104,7 +104,7 @@ class Finding:
     def outcome(self) -> Outcome:
         if self.reason:
             return Outcome.UNCHECKED
-        return Outcome.AGREES if all(one.agrees for one in self.lines) else Outcome.DIFFERS
+        return Outcome.AGREES if all(line.agrees for line in self.lines) else Outcome.DIFFERS
 
     def to_json(self) -> dict[str, Any]:
         shape: dict[str, Any] = {
@@ -113,7 +113,7 @@ class Finding:
             "outcome": str(self.outcome),
             "block": self.place.block,
             "transaction": None if self.place.tx_hash is None else to_hex(self.place.tx_hash),
-            "lines": [one.to_json() for one in self.lines],
+            "lines": [line.to_json() for line in self.lines],
         }
         if self.reason:
             shape |= {"reason": self.reason, "remedy": self.remedy}

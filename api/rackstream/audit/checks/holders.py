@@ -62,7 +62,9 @@ class HolderCheck:
                 contract = ClusterShare(self._client, cluster.share)
                 shares[cluster.share] = _Share(cluster_id, contract)
         events = sorted(LEDGER_EVENTS)
-        wanted: dict[Contract, Sequence[str]] = {one.contract: events for one in shares.values()}
+        wanted: dict[Contract, Sequence[str]] = {
+            share.contract: events for share in shares.values()
+        }
         async for event in EventStream(self._client, wanted, self._start, self._to.number):
             _apply(shares[event.address], event)
         for share in shares.values():
@@ -74,8 +76,10 @@ class HolderCheck:
 
     async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
         """Compare these earners. A difference counts if the node repeats it a moment later."""
-        found = await map_concurrently(lambda one: self._earner(share, one), earners, _PARALLEL)
-        different = [at for at, one in enumerate(found) if one.outcome is Outcome.DIFFERS]
+        found = await map_concurrently(
+            lambda earner: self._earner(share, earner), earners, _PARALLEL
+        )
+        different = [at for at, finding in enumerate(found) if finding.outcome is Outcome.DIFFERS]
         if different:
             await asyncio.sleep(_MINING_SECONDS)
         for at in different:

@@ -63,7 +63,7 @@ class ModelCheck:
                 yield self._unchecked(host_of(url), error.message, "try again, or check --gateway")
                 continue
             for name, servers in models:
-                if chosen := [one for one in servers if one.quote.cluster_id in self._clusters]:
+                if chosen := [host for host in servers if host.quote.cluster_id in self._clusters]:
                     async for finding in self._model(url, name, chosen):
                         yield finding
 
@@ -79,15 +79,15 @@ class ModelCheck:
         except (InvalidInput, BadSignature) as error:
             yield self._compared(subject, ("statement", "valid", error.message))
             return
-        owners = sorted({str(one.quote.model_owner) for one in servers})
+        owners = sorted({str(server.quote.model_owner) for server in servers})
         yield self._compared(
             subject,
             ("model", repr(statement.name), repr(name)),
             ("owner", statement.owner, ", ".join(owners)),
         )
-        for one in servers:
-            where = f"weights of {subject}, cluster {one.quote.cluster_id}"
-            yield self._weights(where, statement, one.weights)
+        for server in servers:
+            where = f"weights of {subject}, cluster {server.quote.cluster_id}"
+            yield self._weights(where, statement, server.weights)
 
     async def _verified(self, url: str) -> ModelStatement:
         signed = SignedModelStatement.from_json(await self._source.download(url))
@@ -123,7 +123,7 @@ class ModelCheck:
         )
 
     def _compared(self, subject: str, *values: tuple[str, str, str]) -> Finding:
-        lines = [Line(*one, Unit.TEXT) for one in values]
+        lines = [Line(*row, Unit.TEXT) for row in values]
         return Finding(Section.MODELS, subject, Place(self._block), lines)
 
     def _unchecked(self, subject: str, reason: str, remedy: str) -> Finding:
@@ -138,7 +138,7 @@ def _stated_models(answer: object) -> list[tuple[str, list[_ListedServer]]]:
             for model in models:
                 match model:
                     case {"id": str(name), "statement": str(), "clusters": list(servers)}:
-                        found.append((name, [_server(one) for one in servers]))
+                        found.append((name, [_server(server) for server in servers]))
             return found
     raise Malformed("models", answer, "a gateway's list of models")
 

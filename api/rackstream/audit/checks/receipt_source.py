@@ -156,18 +156,18 @@ class ReceiptSource:
         except RackstreamError as error:
             self.faulty.append(FaultyReceipt(name, claimed, error.message))
             return None
-        one = proven.receipt
-        self.receipts[one.message(self._domain).struct_hash] = KnownReceipt(
-            one.id,
-            one.gateway,
-            one.payer,
-            one.key,
-            one.charge_usd6,
+        receipt = proven.receipt
+        self.receipts[receipt.message(self._domain).struct_hash] = KnownReceipt(
+            receipt.id,
+            receipt.gateway,
+            receipt.payer,
+            receipt.key,
+            receipt.charge_usd6,
             proven.root,
-            one.cluster_id,
-            one.served_at,
+            receipt.cluster_id,
+            receipt.served_at,
         )
-        return one
+        return receipt
 
 
 def _entries(path: Path) -> tuple[Sequence[Mapping[str, Any]], bool]:

@@ -122,31 +122,38 @@ class ReceiptCheck:
         for finding in self._rest(ahead):
             yield finding
 
-    async def _check(self, one: _Collection) -> list[Finding]:
-        findings = [await self._amounts(one), *[finding async for finding in self._receipts(one)]]
-        if one.allocated_usd6 and self._clusters.isdisjoint(one.allocated_usd6):
+    async def _check(self, collection: _Collection) -> list[Finding]:
+        findings = [
+            await self._amounts(collection),
+            *[finding async for finding in self._receipts(collection)],
+        ]
+        if collection.allocated_usd6 and self._clusters.isdisjoint(collection.allocated_usd6):
             # This collection is for other clusters only, but it may involve the same keys.
             return []
         return findings
 
-    async def _amounts(self, one: _Collection) -> Finding:
+    async def _amounts(self, collection: _Collection) -> Finding:
         """Compare a collection with its payments, and with what the clusters got."""
-        subject = f"{one.subject}, amounts"
+        subject = f"{collection.subject}, amounts"
         lines = [
-            Line("sum of the payments", sum(_amounts_of(one)), one.paid_usd6),
-            Line("allocated to clusters", one.used_usd6, sum(one.allocated_usd6.values())),
+            Line("sum of the payments", sum(_amounts_of(collection)), collection.paid_usd6),
+            Line(
+                "allocated to clusters",
+                collection.used_usd6,
+                sum(collection.allocated_usd6.values()),
+            ),
         ]
-        if one.is_x402:
-            return Finding(Section.RECEIPTS, subject, one.place, lines)
-        for channel, amount in _paid_by(one).items():
+        if collection.is_x402:
+            return Finding(Section.RECEIPTS, subject, collection.place, lines)
+        for channel, amount in _paid_by(collection).items():
             self._collected[channel] += amount
         try:
-            vouchers = await self._vouchers_of(one)
+            vouchers = await self._vouchers_of(collection)
         except (InvalidInput, UndecodableAnswer) as error:
             return Finding(
                 Section.RECEIPTS,
                 subject,
-                one.place,
+                collection.place,
                 reason=f"the transaction's vouchers cannot be read: {error.message}",
                 remedy="compare the collected amounts with the payers' vouchers",
             )
@@ -154,46 +161,46 @@ class ReceiptCheck:
             return Finding(
                 Section.RECEIPTS,
                 subject,
-                one.place,
+                collection.place,
                 reason="another contract collected them, so the transaction does not show vouchers",
                 remedy="trace the transaction with a node that supports it",
             )
         for voucher in vouchers:
             if voucher.key is not None:
-                channel = KeyChannel.of(voucher.payer, voucher.key, one.gateway)
+                channel = KeyChannel.of(voucher.payer, voucher.key, collection.gateway)
                 signed = self._signed.setdefault(channel, {})
                 # An old voucher can be sent again.
                 signed[voucher.key] = max(signed.get(voucher.key, 0), voucher.cumulative_usd6)
         excess = sum(
             max(self._collected[channel] - sum(self._signed.get(channel, {}).values()), 0)
-            for channel in _paid_by(one)
+            for channel in _paid_by(collection)
         )
         lines.append(Line("beyond the signed vouchers", 0, excess))
-        return Finding(Section.RECEIPTS, subject, one.place, lines)
+        return Finding(Section.RECEIPTS, subject, collection.place, lines)
 
-    async def _vouchers_of(self, one: _Collection) -> Sequence[PackedVoucher] | None:
+    async def _vouchers_of(self, collection: _Collection) -> Sequence[PackedVoucher] | None:
         """The vouchers in the transaction; None if it called another contract.
 
         Raises InvalidInput or UndecodableAnswer.
         """
-        assert one.place.tx_hash is not None
-        calldata = await self._client.calldata(one.place.tx_hash, self._payments.address)
+        assert collection.place.tx_hash is not None
+        calldata = await self._client.calldata(collection.place.tx_hash, self._payments.address)
         arguments = calldata and self._payments.abi.functions["collect"].decode_arguments(calldata)
         if not arguments:
             return None
-        return unpack_vouchers(arguments[0], self._vouchers, one.gateway)
+        return unpack_vouchers(arguments[0], self._vouchers, collection.gateway)
 
-    async def _receipts(self, one: _Collection) -> AsyncIterator[Finding]:
+    async def _receipts(self, collection: _Collection) -> AsyncIterator[Finding]:
         """Compare the root with the published leaves, and the amounts with the known receipts."""
-        self._roots.setdefault((one.gateway, one.root), one.place)
+        self._roots.setdefault((collection.gateway, collection.root), collection.place)
         leaves: Sequence[Digest] | None = None
         try:
-            batch = await self._source.batch(one.gateway, one.root)
+            batch = await self._source.batch(collection.gateway, collection.root)
         except (NotFound, InvalidInput) as error:
             yield Finding(
                 Section.RECEIPTS,
-                f"{one.subject}, root {to_hex(one.root)}",
-                one.place,
+                f"{collection.subject}, root {to_hex(collection.root)}",
+                collection.place,
                 reason=error.message,
                 remedy="name the gateway (--gateway URL), or a folder with its files (--receipts)",
             )
@@ -201,37 +208,39 @@ class ReceiptCheck:
             root = receipts_root(batch.leaves)
             yield Finding(
                 Section.RECEIPTS,
-                f"{one.subject}, root of {len(batch.leaves):,} receipts",
-                one.place,
+                f"{collection.subject}, root of {len(batch.leaves):,} receipts",
+                collection.place,
                 [
-                    Line("Merkle root", to_hex(root), to_hex(one.root), Unit.TEXT),
-                    Line("gateway", one.gateway, batch.summary.gateway, Unit.TEXT),
+                    Line("Merkle root", to_hex(root), to_hex(collection.root), Unit.TEXT),
+                    Line("gateway", collection.gateway, batch.summary.gateway, Unit.TEXT),
                 ],
             )
             for leaf in batch.leaves:
-                self._leaves.setdefault(leaf, one.place)
-            if root == one.root:
+                self._leaves.setdefault(leaf, collection.place)
+            if root == collection.root:
                 leaves = batch.leaves
-        self._charges.add(one.gateway, one.root, leaves, is_x402=one.is_x402)
-        subject = f"{one.subject}, charges of its receipts"
-        if one.is_x402:
-            batch_paid = ExactBatch.of(one.entries)
+        self._charges.add(collection.gateway, collection.root, leaves, is_x402=collection.is_x402)
+        subject = f"{collection.subject}, charges of its receipts"
+        if collection.is_x402:
+            batch_paid = ExactBatch.of(collection.entries)
             try:
-                compared = self._charges.of_x402(one.gateway, batch_paid, one.credits, leaves)
+                compared = self._charges.compare_x402(
+                    collection.gateway, batch_paid, collection.credits, leaves
+                )
             except Incoherent as error:
                 line = Line("credits", "at most the payments", error.message, Unit.TEXT)
-                yield Finding(Section.RECEIPTS, subject, one.place, [line])
+                yield Finding(Section.RECEIPTS, subject, collection.place, [line])
                 return
         else:
-            collected = {channel: self._collected[channel] for channel in _paid_by(one)}
-            compared = self._charges.of_vouchers(collected, one.at)
+            collected = {channel: self._collected[channel] for channel in _paid_by(collection)}
+            compared = self._charges.compare_vouchers(collected, collection.at)
         if compared.compared or (leaves is not None and not compared.unknown):
-            yield Finding(Section.RECEIPTS, subject, one.place, compared.lines)
+            yield Finding(Section.RECEIPTS, subject, collection.place, compared.lines)
         if compared.unknown and leaves is not None:
             yield Finding(
                 Section.RECEIPTS,
                 f"{subject}, {counted(compared.unknown, 'payer')}",
-                one.place,
+                collection.place,
                 reason="not all receipts were given: only their payers have them",
                 remedy="payers can save theirs (GET /v1/receipts of the gateway) for --receipts",
             )
@@ -306,20 +315,20 @@ def _add(current: _Collection | None, event: TimedEvent, settler: Address) -> No
         current.allocated_usd6.setdefault(ClusterId(fields["clusterId"]), fields["amountUsd6"])
 
 
-def _paid_by(one: _Collection) -> Counter[KeyChannel]:
+def _paid_by(collection: _Collection) -> Counter[KeyChannel]:
     """The amount that each key paid in a collection of vouchers."""
     paid = Counter[KeyChannel]()
-    for entry in map(CollectedEntry.of, one.entries):
-        paid[KeyChannel(entry.payer, entry.key_tail, one.gateway)] += entry.amount_usd6
+    for entry in map(CollectedEntry.of, collection.entries):
+        paid[KeyChannel(entry.payer, entry.key_tail, collection.gateway)] += entry.amount_usd6
     return paid
 
 
-def _amounts_of(one: _Collection) -> Iterator[int]:
+def _amounts_of(collection: _Collection) -> Iterator[int]:
     """The amount of each payment in a collection."""
-    if not one.is_x402:
-        yield from (CollectedEntry.of(entry).amount_usd6 for entry in one.entries)
+    if not collection.is_x402:
+        yield from (CollectedEntry.of(entry).amount_usd6 for entry in collection.entries)
         return
-    for payment in ExactBatch.of(one.entries).payments:
+    for payment in ExactBatch.of(collection.entries).payments:
         if payment is not None:
             yield payment.amount_usd6
 

@@ -174,7 +174,7 @@ class ReportCheck:
             yield finding
 
     async def _check_all(self, group: Sequence[_Posted]) -> list[Finding]:
-        relevant = [one for one in group if not self._clusters.isdisjoint(one.accepted)]
+        relevant = [posted for posted in group if not self._clusters.isdisjoint(posted.accepted)]
         found = await map_concurrently(self._check, relevant, _PARALLEL_REPORTS)
         return list(chain.from_iterable(found))
 
@@ -196,10 +196,10 @@ class ReportCheck:
 
         def root_with(sample_roots: Mapping[ClusterId, Digest]) -> Digest:
             return merkle_root(
-                ClusterReport(one, sample_roots.get(cluster_id, Digest(bytes(32)))).leaf(
+                ClusterReport(values, sample_roots.get(cluster_id, Digest(bytes(32)))).leaf(
                     posted.epoch
                 )
-                for cluster_id, one in figures.items()
+                for cluster_id, values in figures.items()
             )
 
         try:
@@ -402,14 +402,14 @@ def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def _described(figures: ClusterFigures) -> str:
-    return ", ".join(f"{name} {getattr(figures, one):,}" for name, one in _FIGURES.items())
+    return ", ".join(f"{name} {getattr(figures, field):,}" for name, field in _FIGURES.items())
 
 
 def _signature_lines(
     posted: _Posted, call: PostedCall, signers: Sequence[Address | None]
 ) -> list[Line]:
     """The reporters that signed must be a quorum of the set."""
-    valid = {one for one in signers if one in posted.reporters}
+    valid = {signer for signer in signers if signer in posted.reporters}
     needed = quorum(len(posted.reporters)) if posted.reporters else 0
     return [
         Line("epoch", posted.epoch, call.header.epoch, Unit.NUMBER),

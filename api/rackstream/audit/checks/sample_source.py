@@ -226,14 +226,14 @@ def _hours(content: bytes) -> dict[ClusterId, ReportedHour]:
     clusters = parse_json(content, "clusters")
     if not isinstance(clusters, list):
         raise Malformed("clusters", clusters, "a list")
-    return dict(_hour(one) for one in clusters)
+    return dict(_hour(cluster) for cluster in clusters)
 
 
 def _hour(entry: Any) -> tuple[ClusterId, ReportedHour]:
     if not isinstance(entry, Mapping) or not isinstance(entry.get("batchIds"), list):
         raise Malformed("clusters", entry, "objects with batchIds")
     return ClusterId(parse_uint(entry.get("clusterId"), "clusterId", UINT32_MAX)), ReportedHour(
-        [parse_digest(one, "batchIds") for one in entry["batchIds"]],
+        [parse_digest(batch_id, "batchIds") for batch_id in entry["batchIds"]],
         parse_digest(entry.get("sampleRoot"), "sampleRoot"),
         parse_shard_roots(entry.get("shardRoots", {})),
     )

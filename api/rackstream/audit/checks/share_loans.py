@@ -89,7 +89,7 @@ class ShareLoanCheck:
             if finding := self._apply(event):
                 yield finding
         for totals in await map_concurrently(
-            lambda one: self._totals(contract, one), list(self._loans), _PARALLEL
+            lambda loan: self._totals(contract, loan), list(self._loans), _PARALLEL
         ):
             yield totals
         for lender, owed in self._deferred.items():
@@ -199,7 +199,7 @@ def _sold(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
     """Collateral is sold only while it is offered, and never below the offered price."""
     price, loan.sold_for = fields["priceUsd6PerShare"], fields["amountUsd6"]
     auction = loan.auction_price if now >= loan.auction_from else 0
-    offered = [one for one in (auction, loan.ask if now < loan.ask_until else 0) if one]
+    offered = [price for price in (auction, loan.ask if now < loan.ask_until else 0) if price]
     return [
         Line.at_least("price", min(offered), price)
         if offered

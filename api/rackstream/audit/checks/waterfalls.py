@@ -130,7 +130,7 @@ class WaterfallCheck:
         replay = WaterfallReplay(
             Epoch(cluster.first_epoch),
             terms,
-            tranches_usd6={one.address: 0 for one in tranches},
+            tranches_usd6={tranche.address: 0 for tranche in tranches},
             pays_available_only=bool(available_only),
         )
         last = Epoch(cluster.last_epoch) if cluster.last_epoch else None
@@ -261,11 +261,11 @@ def _lines(expected: Distribution, made: Distribution, tranches_usd6: int) -> li
         Line("operator", expected.operator_usd6, made.operator_usd6),
         *(
             Line(
-                f"lender {one}",
-                expected.tranches_usd6.get(one, 0),
-                made.tranches_usd6.get(one, 0),
+                f"lender {lender}",
+                expected.tranches_usd6.get(lender, 0),
+                made.tranches_usd6.get(lender, 0),
             )
-            for one in lenders
+            for lender in lenders
         ),
         Line("lenders", sum(made.tranches_usd6.values()), tranches_usd6),
         Line("reserve", expected.reserve_usd6, made.reserve_usd6),

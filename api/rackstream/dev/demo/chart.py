@@ -131,7 +131,7 @@ def _hours(axes: Any, result: DemoResult, *, whole: bool) -> tuple[datetime, dat
     epochs = _epochs(result)
     last = epoch_end(Epoch(epochs[-1]))
     if whole:
-        dry = (one.at for one in result.scenario.snapshots if not one.rate_usd6_per_hour)
+        dry = (state.at for state in result.scenario.snapshots if not state.rate_usd6_per_hour)
         last = next((at for at in dry if at > last + EPOCH_SECONDS), result.end.at)
     ends = _time(epoch_start(Epoch(epochs[0]))), _time(last)
     axes.set_xlim(*ends)
@@ -149,11 +149,11 @@ def _legend(axes: Any) -> None:
 def _usage(axes: Any, result: DemoResult) -> None:
     epochs = _epochs(result)
     figures = [result.end.figures[epoch] for epoch in epochs]
-    contracted = [max(one.contracted_gpu_seconds, 1) for one in figures]
+    contracted = [max(hour.contracted_gpu_seconds, 1) for hour in figures]
     edges = _edges(epochs)
     for seconds, colour, name in (
-        ([one.available_gpu_seconds for one in figures], BLUE, "available"),
-        ([one.busy_gpu_seconds for one in figures], ORANGE, "busy"),
+        ([hour.available_gpu_seconds for hour in figures], BLUE, "available"),
+        ([hour.busy_gpu_seconds for hour in figures], ORANGE, "busy"),
     ):
         values = [100 * part / whole for part, whole in zip(seconds, contracted, strict=True)]
         axes.stairs(values, edges, fill=True, color=colour, alpha=0.18)
@@ -172,17 +172,17 @@ def _an_hour(totals: list[int]) -> list[float]:
 
 def _revenue(axes: Any, result: DemoResult) -> None:
     snapshots = result.scenario.snapshots
-    counted = [one for one in snapshots if one.epoch is not None]
-    leased = _an_hour([one.leased_usd6 for one in counted])
-    received = _an_hour([one.waterfall.received for one in counted])
+    counted = [snapshot for snapshot in snapshots if snapshot.epoch is not None]
+    leased = _an_hour([snapshot.leased_usd6 for snapshot in counted])
+    received = _an_hour([snapshot.waterfall.received for snapshot in counted])
     epochs = _epochs(result)
     edges = _edges(epochs)
     axes.stairs(leased, edges, fill=True, color=SKY, alpha=0.55, label="leases")
     axes.stairs(
         received, edges, baseline=leased, fill=True, color=VERMILLION, alpha=0.75, label="inference"
     )
-    times = [_time(epoch_end(Epoch(epochs[0])))] + [_time(one.at) for one in snapshots]
-    rates = [0.0] + [one.rate_usd6_per_hour / USD for one in snapshots]
+    times = [_time(epoch_end(Epoch(epochs[0])))] + [_time(snapshot.at) for snapshot in snapshots]
+    rates = [0.0] + [snapshot.rate_usd6_per_hour / USD for snapshot in snapshots]
     axes.step(times, rates, where="post", color=GREEN, linewidth=2.2, label="paid to holders")
     axes.set_title("Income and pay-out, dollars an hour")
     axes.set_ylim(0, max([*received, *rates, 1.0]) * 1.25)
@@ -223,10 +223,10 @@ def _raised(axes: Any, result: DemoResult) -> None:
 
 def _loan(axes: Any, result: DemoResult) -> None:
     first, _ = _hours(axes, result, whole=False)
-    counted = [one for one in result.scenario.snapshots if one.epoch is not None]
-    times = [first] + [_time(one.at) for one in counted]
-    due = [0.0] + [one.loan_due_usd6 / USD for one in counted]
-    paid = [0.0] + [one.waterfall.tranches_assigned / USD for one in counted]
+    counted = [snapshot for snapshot in result.scenario.snapshots if snapshot.epoch is not None]
+    times = [first] + [_time(snapshot.at) for snapshot in counted]
+    due = [0.0] + [snapshot.loan_due_usd6 / USD for snapshot in counted]
+    paid = [0.0] + [snapshot.waterfall.tranches_assigned / USD for snapshot in counted]
     axes.fill_between(times, paid, color=PURPLE, alpha=0.6, linewidth=0, label="paid to lenders")
     axes.plot(times, due, color=INK, linewidth=1.2, linestyle="--", label="due")
     axes.set_title("Interest and principal so far, dollars")
@@ -269,11 +269,11 @@ def _bars(
 
 def _income(axes: Any, result: DemoResult) -> None:
     first, last = _hours(axes, result, whole=True)
-    snapshots = [one for one in result.scenario.snapshots if _time(one.at) <= last]
-    times = [first] + [_time(one.at) for one in snapshots]
+    snapshots = [snapshot for snapshot in result.scenario.snapshots if _time(snapshot.at) <= last]
+    times = [first] + [_time(snapshot.at) for snapshot in snapshots]
     ends = []
     for number, (holder, colour) in enumerate(zip(result.end.holders, HOLDER_COLOURS, strict=True)):
-        values = [0.0] + [one.earned_usd6[number] / USD for one in snapshots]
+        values = [0.0] + [snapshot.earned_usd6[number] / USD for snapshot in snapshots]
         axes.plot(times, values, color=colour, linewidth=2)
         ends.append((values[-1], holder.name, colour))
     axes.set_title("Earned by each holder so far, dollars")
@@ -285,7 +285,7 @@ def _income(axes: Any, result: DemoResult) -> None:
 
     untyped: Any = dates
     # The names stand beside the lines' ends.
-    axes.set_xticks([one for one in axes.get_xticks() if one <= untyped.date2num(last)])
+    axes.set_xticks([tick for tick in axes.get_xticks() if tick <= untyped.date2num(last)])
     axes.set_xlim(first, last + (last - first) * 0.8)
     _shade_run_out(axes, result, last)
 

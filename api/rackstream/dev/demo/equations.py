@@ -157,9 +157,9 @@ async def ending_of(scenario: DemoScenario) -> Ending:
 
 
 def _holder_result(holder: Account, accounts: Sequence[AccountState]) -> HolderResult:
-    claimed = sum(one.claimed_usd6 for one in accounts)
-    claimable = sum(one.earned // EARNED_SCALE for one in accounts)
-    held = sum(one.balance for one in accounts)
+    claimed = sum(holder.claimed_usd6 for holder in accounts)
+    claimable = sum(holder.earned // EARNED_SCALE for holder in accounts)
+    held = sum(holder.balance for holder in accounts)
     return HolderResult(holder.name, holder.address, held, claimed + claimable, claimed, claimable)
 
 
@@ -186,7 +186,7 @@ def equations_of(
     scenario: DemoScenario, end: Ending, expected: Mapping[int, EpochFigures]
 ) -> list[Equation]:
     """All equations. The demo succeeds only if all of them hold."""
-    opened, dues = scenario.opened, [one.loan_due_usd6 for one in scenario.snapshots]
+    opened, dues = scenario.opened, [snapshot.loan_due_usd6 for snapshot in scenario.snapshots]
     loan = end.share_loan
     return [
         *_measuring(scenario, end, expected),
@@ -218,22 +218,22 @@ def _measuring(
         equal("epochs reported as computed from the trace, every figure", len(epochs), len(alike)),
         equal(
             "contracted GPU-seconds: trace = oracle",
-            sum(one.contracted for one in expected.values()),
+            sum(hour.contracted for hour in expected.values()),
             reading.contracted_gpu_seconds,
         ),
         equal(
             "available GPU-seconds: trace = oracle",
-            sum(one.available for one in expected.values()),
+            sum(hour.available for hour in expected.values()),
             reading.available_gpu_seconds,
         ),
         equal(
             "billable GPU-seconds: trace = oracle",
-            sum(one.billable for one in expected.values()),
+            sum(hour.billable for hour in expected.values()),
             reading.billable_gpu_seconds,
         ),
         equal(
             "modelled energy in watt-hours: trace = oracle",
-            sum(one.energy_wh for one in expected.values()),
+            sum(hour.energy_wh for hour in expected.values()),
             reading.energy_wh,
         ),
     ]
@@ -271,7 +271,7 @@ def _leasing(
         seller = SELLER.address
         other = end.accounts[seller].claimed_usd6 + end.funding.subscriptions[seller].refunded_usd6
         return end.market.equations(income_usd6, end.balances[seller] - other)
-    billed = bill_usd6(sum(one.billable for one in expected.values()), scenario.price_usd6)
+    billed = bill_usd6(sum(hour.billable for hour in expected.values()), scenario.price_usd6)
     return [
         equal("income of leases = billable GPU-seconds of the trace × price", billed, income_usd6)
     ]
@@ -282,10 +282,12 @@ def _paying(
 ) -> list[Equation]:
     state, opened = end.waterfall, scenario.opened
     income = end.sales.income
-    spent = sum(CUSTOMER_FUNDS_USD6 - end.balances[one.address] for one in dev_accounts.CUSTOMERS)
+    spent = sum(
+        CUSTOMER_FUNDS_USD6 - end.balances[payer.address] for payer in dev_accounts.CUSTOMERS
+    )
     deposited = INFERENCE_FUNDS_USD6 * len(dev_accounts.DEPOSITORS)
-    energy_wh = sum(one.energy_wh for one in expected.values())
-    available = sum(one.available for one in expected.values())
+    energy_wh = sum(hour.energy_wh for hour in expected.values())
+    available = sum(hour.available for hour in expected.values())
     return [
         equal(
             "income received = leases + inference",
@@ -320,16 +322,20 @@ def _paying(
 
 def _streaming(end: Ending) -> list[Equation]:
     stream = end.stream
-    claimed = sum(one.claimed_usd6 for one in end.accounts.values())
-    earned = sum(one.earned for one in end.accounts.values())
+    claimed = sum(holder.claimed_usd6 for holder in end.accounts.values())
+    earned = sum(holder.earned for holder in end.accounts.values())
     furthest = max(
         (
-            abs(end.exact.get(wallet, 0) - one.claimed_usd6 - Fraction(one.earned, EARNED_SCALE))
-            for wallet, one in end.accounts.items()
+            abs(
+                end.exact.get(wallet, 0)
+                - holder.claimed_usd6
+                - Fraction(holder.earned, EARNED_SCALE)
+            )
+            for wallet, holder in end.accounts.items()
         ),
         default=Fraction(0),
     )
-    left = max((one.earned for one in end.accounts.values()), default=0)
+    left = max((holder.earned for holder in end.accounts.values()), default=0)
     return [
         equal(
             "funded = claimed + earned + remainders + unstreamed, in 2⁻⁷² units",
@@ -356,14 +362,14 @@ def _streaming(end: Ending) -> list[Equation]:
         equal(
             "shares in issue = shares of all holders",
             end.supply,
-            sum(one.balance for one in end.accounts.values()),
+            sum(holder.balance for holder in end.accounts.values()),
         ),
     ]
 
 
 def _custody(opened: LocalCluster, end: Ending) -> list[Equation]:
     state = end.waterfall
-    claimed = sum(one.claimed_usd6 for one in end.accounts.values())
+    claimed = sum(holder.claimed_usd6 for holder in end.accounts.values())
     received = sum(end.balances[holder.address] for holder in dev_accounts.HOLDERS)
     if end.market is not None:
         # The buyer of shares came with these dollars.

@@ -65,13 +65,13 @@ def expected_figures(
         _add_energy(sums, series, times, idle_watts, max_watts)
     return {
         first_epoch + number: EpochFigures(
-            energy_wh=min(one.energy_mj, one.contracted_ms * max_watts) // _MJ_A_WH,
-            contracted=one.contracted_ms // 1_000,
-            available=one.available_ms // 1_000,
-            busy=one.busy_bps_ms // (1_000 * _BPS),
-            billable=one.busy_bps_ms // (1_000 * _BPS),
+            energy_wh=min(hour.energy_mj, hour.contracted_ms * max_watts) // _MJ_A_WH,
+            contracted=hour.contracted_ms // 1_000,
+            available=hour.available_ms // 1_000,
+            busy=hour.busy_bps_ms // (1_000 * _BPS),
+            billable=hour.busy_bps_ms // (1_000 * _BPS),
         )
-        for number, one in enumerate(sums)
+        for number, hour in enumerate(sums)
     }
 
 
@@ -80,7 +80,7 @@ def missing_gpu_seconds(trace: Trace, gpus: Sequence[TraceSeries], epochs: int) 
     sums, start_ms = [_Sums() for _ in range(epochs)], trace.start_ms
     for series in gpus:
         _add_time(sums, series, [at - start_ms for at in series.at_ms])
-    return [-((one.available_ms - len(gpus) * HOUR_MS) // 1_000) for one in sums]
+    return [-((hour.available_ms - len(gpus) * HOUR_MS) // 1_000) for hour in sums]
 
 
 def _held_ms(gap: int | None, interval: int) -> int:
@@ -89,9 +89,9 @@ def _held_ms(gap: int | None, interval: int) -> int:
 
 def _add_time(sums: Sequence[_Sums], series: TraceSeries, times: Sequence[int]) -> None:
     begins, ends = times[0], times[-1]
-    for number, one in enumerate(sums):
+    for number, hour in enumerate(sums):
         start = number * HOUR_MS
-        one.contracted_ms += max(0, min(ends, start + HOUR_MS) - max(begins, start))
+        hour.contracted_ms += max(0, min(ends, start + HOUR_MS) - max(begins, start))
     for index, at in enumerate(times):
         following = times[index + 1] if index + 1 < len(times) else None
         own = at // HOUR_MS

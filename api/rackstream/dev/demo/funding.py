@@ -52,7 +52,9 @@ class Funding:
     @property
     def holders_refunded_usd6(self) -> int:
         """The refunds to shareholders for GPUs that were not accepted."""
-        return sum(one.refunded_usd6 for one in self.subscriptions.values() if one.is_allotted)
+        return sum(
+            stake.refunded_usd6 for stake in self.subscriptions.values() if stake.is_allotted
+        )
 
     def to_json(self) -> dict[str, Any]:
         """This result's part of `summary.json`."""
@@ -95,13 +97,15 @@ async def funding_of(
         movements.append(LoanMovement(at, amount if is_lent else 0, 0 if is_lent else amount))
     parties = (dev_accounts.SUPPLIER, *dev_accounts.LENDERS, *WITHOUT_SHARES)
     owners = [financing.offering, financing.vehicle, financing.facility]
-    owners += [one.address for one in parties]
+    owners += [party.address for party in parties]
     return Funding(
         financing=financing,
         totals=await offering.totals_of(opened.cluster_id, block=block),
         subscriptions={
-            one.address: await offering.subscription_of(opened.cluster_id, one.address, block=block)
-            for one in (*SUBSCRIPTIONS, *WITHOUT_SHARES)
+            party.address: await offering.subscription_of(
+                opened.cluster_id, party.address, block=block
+            )
+            for party in (*SUBSCRIPTIONS, *WITHOUT_SHARES)
         },
         loan=await facility.loan(block=block),
         movements=tuple(movements),
@@ -109,8 +113,8 @@ async def funding_of(
         due_usd6=await facility.service_due_usd6(newest.time, block=block),
         unclaimed=sum(
             [
-                await facility.read("earned", one.address, block=block)
-                for one in dev_accounts.LENDERS
+                await facility.read("earned", lender.address, block=block)
+                for lender in dev_accounts.LENDERS
             ]
         ),
         balances={owner: await stablecoin.balance_of(owner, block=block) for owner in owners},

@@ -35,17 +35,17 @@ def equations_of_offering(
     """The offering's equations. `hours` are the trace's figures, `supply` the issued shares."""
     financing, totals, balances = funding.financing, funding.totals, funding.balances
     price, issued = financing.terms.price_usd6, sum(SUBSCRIPTIONS.values())
-    has_passed = any(one.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for one in hours)
+    has_passed = any(hour.available >= _MIN_AVAILABLE * gpus * EPOCH_SECONDS for hour in hours)
     earned = Fraction(BPS if has_passed else financing.terms.on_order_bps, BPS)
     subscriptions = funding.subscriptions.values()
     kept = Fraction(totals.released_usd6, issued)
     fair = [
-        one
-        for one in subscriptions
-        if one.refunded_usd6
-        == one.shares * price - (math.ceil(one.shares * kept) if one.is_allotted else 0)
+        stake
+        for stake in subscriptions
+        if stake.refunded_usd6
+        == stake.shares * price - (math.ceil(stake.shares * kept) if stake.is_allotted else 0)
     ]
-    refunded = sum(one.refunded_usd6 for one in subscriptions)
+    refunded = sum(stake.refunded_usd6 for stake in subscriptions)
     return [
         equal(
             "stablecoin in the offering = subscribed − refunded − released",
@@ -54,7 +54,7 @@ def equations_of_offering(
         ),
         equal(
             "shares in issue = shares paid for and allotted",
-            sum(one.shares for one in subscriptions if one.is_allotted) * SHARE,
+            sum(stake.shares for stake in subscriptions if stake.is_allotted) * SHARE,
             supply,
         ),
         equal(
@@ -75,7 +75,7 @@ def equations_of_offering(
         equal(
             "stablecoin of the refused and the refunded investor = what they came with",
             len(WITHOUT_SHARES) * REFUNDED_SHARES * price,
-            sum(balances[one.address] for one in WITHOUT_SHARES),
+            sum(balances[party.address] for party in WITHOUT_SHARES),
         ),
         at_most(
             "left in escrow after the delivery date: less than a unit per investor",
@@ -97,11 +97,11 @@ def equations_of_loan(
     """The loan's equations. `assigned_usd6` is the waterfall's total for lenders, and `dues_usd6`
     the amount due at each snapshot."""
     financing, loan, balances = funding.financing, funding.loan, funding.balances
-    lent = sum(one.lent_usd6 for one in funding.movements)
-    lent_at = max((one.at for one in funding.movements if one.lent_usd6), default=now)
+    lent = sum(move.lent_usd6 for move in funding.movements)
+    lent_at = max((move.at for move in funding.movements if move.lent_usd6), default=now)
     incurred = lent + math.ceil(exact_interest(funding.movements, now))
     scheduled = DebtService(lent, RATE_BPS, lent_at, TABLE).scheduled_down(now)
-    wallets = sum(balances[one.address] for one in dev_accounts.LENDERS)
+    wallets = sum(balances[lender.address] for lender in dev_accounts.LENDERS)
     return [
         at_most(
             "lent ≤ 65 % of the accepted GPUs' value, and ≤ what shares left of their price",
@@ -140,10 +140,10 @@ def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
     """All interest until a Unix second, in 10⁻⁶ dollars. Payments cover interest first; unpaid
     interest bears none."""
     interest, principal, balance = Fraction(0), 0, 0
-    for one, following in pairwise([*movements, LoanMovement(until)]):
-        balance += one.lent_usd6 - one.booked_usd6
-        principal = min(principal + one.lent_usd6, balance + math.ceil(interest))
-        interest += Fraction(principal * RATE_BPS * (following.at - one.at), BPS * YEAR_SECONDS)
+    for move, following in pairwise([*movements, LoanMovement(until)]):
+        balance += move.lent_usd6 - move.booked_usd6
+        principal = min(principal + move.lent_usd6, balance + math.ceil(interest))
+        interest += Fraction(principal * RATE_BPS * (following.at - move.at), BPS * YEAR_SECONDS)
     return interest
 
 

@@ -85,12 +85,12 @@ class Income:
     @property
     def transferred_usd6(self) -> int:
         """Total of the x402 payments."""
-        return sum(one.paid_usd6 for one in self.settlements)
+        return sum(batch.paid_usd6 for batch in self.settlements)
 
     @property
     def used_usd6(self) -> int:
         """The used part of the x402 payments."""
-        return sum(one.amount_usd6 for one in self.settlements)
+        return sum(batch.amount_usd6 for batch in self.settlements)
 
 
 async def income_of(
@@ -118,7 +118,9 @@ async def income_of(
         )
         for payer, key in zip(dev_accounts.DEPOSITORS, sessions, strict=True)
     ]
-    balances = [await payments.account(one.address, block=block) for one in dev_accounts.CUSTOMERS]
+    balances = [
+        await payments.account(payer.address, block=block) for payer in dev_accounts.CUSTOMERS
+    ]
 
     stablecoin, settler = Stablecoin(client, opened.stablecoin), X402Settler(client, opened.settler)
     pay_to = await settler.pay_to(opened.cluster_id, dev_accounts.GATEWAY.address, block=block)
@@ -153,7 +155,7 @@ async def _settlements(
     events = await settler.events(
         ["SettledAhead", "Allocated"], from_block=from_block, to_block=block
     )
-    said = {one.fields["batchId"]: one for one in events if one.name == "Allocated"}
+    said = {event.fields["batchId"]: event for event in events if event.name == "Allocated"}
     settlements = []
     for ahead in events:
         if ahead.name != "SettledAhead":
@@ -163,7 +165,7 @@ async def _settlements(
         if ahead.fields["batchId"] in said:
             allocated = said[ahead.fields["batchId"]]
             mined = await _mined(settler, allocated)
-            credits = [one for one in payments.decode_logs(mined.logs) if one.name == "Credited"]
+            credits = [log for log in payments.decode_logs(mined.logs) if log.name == "Credited"]
             words = credits[0].fields["entries"] if credits else []
             used = sum(ExactBatch.of(ahead.fields["entries"]).income_by_payer(words).values())
             gas, root = gas + mined.gas_used, Digest(allocated.fields["receiptsRoot"])

@@ -46,7 +46,7 @@ _POLL_SECONDS = 0.05
 def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
     """The GPUs of each lease. A cluster of fewer than four GPUs has fewer than three leases."""
     start_ms, customers = trace.start_ms, len(dev_accounts.CUSTOMERS)
-    running = [one for one in trace.series if one.from_ms <= start_ms + one.interval_ms]
+    running = [series for series in trace.series if series.from_ms <= start_ms + series.interval_ms]
     leased = running[: min(gpu_count - 1, _MAX_LEASED_GPUS)]
     return [leased[first::customers] for first in range(min(customers, len(leased)))]
 
@@ -111,7 +111,7 @@ class DemoMarket:
             await self._chain.call(
                 lessee, self.contract, "rent", offer, len(gpus), first, first + hours
             )
-            ids = sorted(one.gpu_id for one in gpus)
+            ids = sorted(gpu.gpu_id for gpu in gpus)
             await self._chain.call(operator, self.contract, "place", number + 1, ids, b"")
         await self._chain.checkpoint()
 
@@ -163,7 +163,7 @@ class DemoMarket:
     async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
         """Ask until a quorum has seen the hour's report: reporters can be behind, or restarting."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
-        reporters = [one.address for one in dev_accounts.REPORTERS]
+        reporters = [reporter.address for reporter in dev_accounts.REPORTERS]
         while True:
             try:
                 return await self._collector.collect(lease, until_epoch, reporters)

@@ -81,7 +81,7 @@ async def market_result_of(
             gap for gpus in market.gpus for gap in missing_gpu_seconds(market.trace, gpus, hours)
         ),
         stated_gpu_seconds=sum(
-            one.missing_gpu_seconds for lease in leases for one in lease.settlements
+            part.missing_gpu_seconds for lease in leases for part in lease.settlements
         ),
         refunded_usd6=sum(lease.refunded_usd6 for lease in leases),
         held_usd6=await stablecoin.balance_of(market.contract.address),

@@ -118,8 +118,8 @@ def notes(result: DemoResult) -> Iterator[str]:
 def _raised(result: DemoResult) -> list[tuple[str, str, int]]:
     funding = result.end.funding
     investors = funding.subscriptions.values()
-    allotted = sum(one.is_allotted for one in investors)
-    refused = sum(not one.shares for one in investors)
+    allotted = sum(investor.is_allotted for investor in investors)
+    refused = sum(not investor.shares for investor in investors)
     refunded = len(investors) - allotted - refused
     return [
         (
@@ -137,8 +137,8 @@ def _raised(result: DemoResult) -> list[tuple[str, str, int]]:
 
 def _paid(result: DemoResult) -> list[tuple[str, str, int]]:
     sales, amounts = result.end.sales, paid_usd6(result)
-    read = sum(one.receipt.input_tokens for one in sales.receipts)
-    written = sum(one.receipt.output_tokens for one in sales.receipts)
+    read = sum(proven.receipt.input_tokens for proven in sales.receipts)
+    written = sum(proven.receipt.output_tokens for proven in sales.receipts)
     billable = totals_of(result.end).billable_gpu_seconds
     leases = f"{tenths(billable, 3_600)} busy GPU-hours at {_price(result.scenario.price_usd6)}"
     if market := result.end.market:
@@ -189,16 +189,16 @@ def _section(title: str, table: Table, output: Console) -> None:
 
 def _print_equations(equations: Sequence[Equation], output: Console) -> None:
     """Print the number of equations that hold, and each failing one in full."""
-    failing = [one for one in equations if not one.holds]
+    failing = [equation for equation in equations if not equation.holds]
     if not failing:
         output.print(f"[bold green]All {len(equations)} equations hold.[/]", highlight=False)
         return
     output.print(
         f"[bold red]{len(failing)} of {len(equations)} equations do not hold:[/]", highlight=False
     )
-    for one in failing:
+    for row in failing:
         output.print(
-            f"  {escape(one.text)}: {escape(one.actual)}, expected {escape(one.expected)}",
+            f"  {escape(row.text)}: {escape(row.actual)}, expected {escape(row.expected)}",
             highlight=False,
             soft_wrap=True,
         )

@@ -56,7 +56,7 @@ class ProgressDisplay:
         """Advance a step."""
         self.progress.update(task, advance=advance, note=escape(note))
         if time.monotonic() >= self._line_at + LINE_SECONDS:
-            now = next(one for one in self.progress.tasks if one.id == task)
+            now = next(shown for shown in self.progress.tasks if shown.id == task)
             self._print_line(f"{now.description}: {now.completed:.0f}/{now.total:.0f}  {note}")
 
     def say(self, words: str) -> None:

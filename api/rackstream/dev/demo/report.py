@@ -72,10 +72,10 @@ def hour(at: int) -> str:
 
 def totals_of(end: Ending) -> ClusterFigures:
     """The figures of all epochs added up, in one record."""
-    one = next(iter(end.figures.values()))
+    first = next(iter(end.figures.values()))
     every = list(end.figures.values())
     return ClusterFigures(
-        cluster_id=one.cluster_id,
+        cluster_id=first.cluster_id,
         energy_wh=sum(figures.energy_wh for figures in every),
         contracted_gpu_seconds=sum(figures.contracted_gpu_seconds for figures in every),
         available_gpu_seconds=sum(figures.available_gpu_seconds for figures in every),
@@ -126,7 +126,7 @@ def _financing_table(result: DemoResult) -> Table:
 
 def _loan_table(result: DemoResult) -> Table:
     funding = result.end.funding
-    last = next(one for one in reversed(result.scenario.snapshots) if one.epoch is not None)
+    last = next(state for state in reversed(result.scenario.snapshots) if state.epoch is not None)
     table = Table(title="Loan", title_justify="left", show_header=False)
     table.add_column("what")
     table.add_column("dollars", justify="right")
@@ -216,8 +216,8 @@ def _inference_table(result: DemoResult) -> Table:
     for what, value in (
         ("requests answered and paid", f"{len(sales.bills):,}"),
         ("of them by vouchers, by x402", f"{by_voucher.requests:,}, {by_x402.requests:,}"),
-        ("tokens in", f"{sum(one.receipt.input_tokens for one in receipts):,}"),
-        ("tokens out", f"{sum(one.receipt.output_tokens for one in receipts):,}"),
+        ("tokens in", f"{sum(proven.receipt.input_tokens for proven in receipts):,}"),
+        ("tokens out", f"{sum(proven.receipt.output_tokens for proven in receipts):,}"),
         (
             "price of a million tokens, in and out",
             f"{dollars(PRICE.input)}, {dollars(PRICE.output)}",
@@ -335,11 +335,15 @@ def _equation_table(equations: Sequence[Equation]) -> Table:
     table.add_column("what must hold")
     table.add_column("value", justify="right", overflow="fold")
     table.add_column("")
-    for one in equations:
-        if one.holds:
-            table.add_row(one.text, one.actual, "[green]holds[/]")
+    for row in equations:
+        if row.holds:
+            table.add_row(row.text, row.actual, "[green]holds[/]")
         else:
-            table.add_row(one.text, f"{one.actual}, expected {one.expected}", "[bold red]FAILS[/]")
+            table.add_row(
+                row.text,
+                f"{row.actual}, expected {row.expected}",
+                "[bold red]FAILS[/]",
+            )
     return table
 
 
@@ -422,35 +426,35 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
                 "billableGpuSeconds": figures.billable_gpu_seconds,
                 "requests": len(plan.hours[number]),
                 "tokens": {
-                    "in": sum(one.context_tokens for one in plan.hours[number]),
-                    "out": sum(one.generated_tokens for one in plan.hours[number]),
+                    "in": sum(request.context_tokens for request in plan.hours[number]),
+                    "out": sum(request.generated_tokens for request in plan.hours[number]),
                 },
             }
             for number, (epoch, figures) in enumerate(sorted(end.figures.items()))
         ],
         "snapshots": [
             {
-                "at": one.at,
-                "epoch": one.epoch,
-                "leasesUsd6": json_integer(one.leased_usd6),
-                "inferenceUsd6": json_integer(one.inference_usd6),
-                "loanDueUsd6": json_integer(one.loan_due_usd6),
-                "loanPaidUsd6": json_integer(one.waterfall.tranches_assigned),
-                "streamedUsd6PerHour": json_integer(one.rate_usd6_per_hour),
-                "earnedUsd6": [json_integer(amount) for amount in one.earned_usd6],
+                "at": snapshot.at,
+                "epoch": snapshot.epoch,
+                "leasesUsd6": json_integer(snapshot.leased_usd6),
+                "inferenceUsd6": json_integer(snapshot.inference_usd6),
+                "loanDueUsd6": json_integer(snapshot.loan_due_usd6),
+                "loanPaidUsd6": json_integer(snapshot.waterfall.tranches_assigned),
+                "streamedUsd6PerHour": json_integer(snapshot.rate_usd6_per_hour),
+                "earnedUsd6": [json_integer(amount) for amount in snapshot.earned_usd6],
             }
-            for one in scenario.snapshots
+            for snapshot in scenario.snapshots
         ],
         "acts": scenario.acts,
         "restarts": dict(result.restarts),
         "equations": [
             {
-                "text": one.text,
-                "expected": one.expected,
-                "actual": one.actual,
-                "holds": one.holds,
+                "text": equation.text,
+                "expected": equation.expected,
+                "actual": equation.actual,
+                "holds": equation.holds,
             }
-            for one in result.equations
+            for equation in result.equations
         ],
     }
 

@@ -340,7 +340,7 @@ async def _perform(
     try:
         market = share_loan = None
         if options.rent_usd6 is not None:
-            urls = [one.url for one in stack.reporters]
+            urls = [reporter.url for reporter in stack.reporters]
             market = DemoMarket(opened, chain, deployment, trace, options.rent_usd6, http, urls)
             await market.rent(len(epochs))
             share_loan = DemoShareLoan(opened, chain, deployment)

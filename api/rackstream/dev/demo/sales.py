@@ -119,9 +119,9 @@ class Sales:
             billed_usd6=billed,
             repeats=repeats,
             cut_off_usd6=charged_usd6 - billed if repeats else 0,
-            taken_usd6=sum(one.amount_usd6 for one in taken),
+            taken_usd6=sum(batch.amount_usd6 for batch in taken),
             batches=len(taken),
-            gas=sum(one.gas for one in taken),
+            gas=sum(batch.gas for batch in taken),
         )
 
     @property
@@ -133,27 +133,27 @@ class Sales:
     @property
     def dearest(self) -> ProvenReceipt:
         """The receipt of the most expensive request."""
-        return max(self.receipts, key=lambda one: one.receipt.charge_usd6)
+        return max(self.receipts, key=lambda proven: proven.receipt.charge_usd6)
 
 
 def equations_of_sales(sales: Sales) -> list[Equation]:
     """The equations about inference payments."""
     asked, receipts, income = sales.plan.requests, sales.receipts, sales.income
-    quoted = [PRICE.charge_up_usd6(one.context_tokens, one.generated_tokens) for one in asked]
+    quoted = [PRICE.charge_up_usd6(sent.context_tokens, sent.generated_tokens) for sent in asked]
     by_voucher, by_x402 = sales.by_voucher, sales.by_x402
     deposited = INFERENCE_FUNDS_USD6 * len(dev_accounts.DEPOSITORS)
-    charged = [one.receipt for one in receipts]
+    charged = [proven.receipt for proven in receipts]
     return [
         equal("requests of the trace = answered and paid", len(asked), len(sales.bills)),
         equal(
             "tokens in: recorded = charged",
-            sum(one.context_tokens for one in asked),
-            sum(one.input_tokens for one in charged),
+            sum(request.context_tokens for request in asked),
+            sum(receipt.input_tokens for receipt in charged),
         ),
         equal(
             "tokens out: recorded = charged",
-            sum(one.generated_tokens for one in asked),
-            sum(one.output_tokens for one in charged),
+            sum(request.generated_tokens for request in asked),
+            sum(receipt.output_tokens for receipt in charged),
         ),
         equal(
             "billed to customers = recorded tokens × quoted price, each rounded up",
@@ -163,12 +163,12 @@ def equations_of_sales(sales: Sales) -> list[Equation]:
         equal(
             "charged in receipts = billed to customers",
             sales.billed_usd6,
-            sum(one.charge_usd6 for one in charged),
+            sum(receipt.charge_usd6 for receipt in charged),
         ),
         equal(
             "receipts signed by the gateway and proven by a root on chain",
             len(sales.bills),
-            sum(_is_proven(one, sales) for one in receipts),
+            sum(_is_proven(proven, sales) for proven in receipts),
         ),
         equal(
             "collected from vouchers = billed to who pays by them",
@@ -202,7 +202,7 @@ def equations_of_sales(sales: Sales) -> list[Equation]:
         ),
         equal(
             "owed to the model's owner = royalty × each batch, each rounded down",
-            sum(one.amount_usd6 * ROYALTY_BPS // BPS for one in income.batches),
+            sum(batch.amount_usd6 * ROYALTY_BPS // BPS for batch in income.batches),
             income.royalty_usd6,
         ),
         equal(
@@ -219,17 +219,17 @@ def equations_of_sales(sales: Sales) -> list[Equation]:
     ]
 
 
-def _is_proven(one: ProvenReceipt, sales: Sales) -> bool:
+def _is_proven(proven: ProvenReceipt, sales: Sales) -> bool:
     """Whether signature, proof and the root on chain are valid. Customers can check the same."""
     opened = sales.opened
     try:
-        one.verify(gateway_domain(opened.chain_id, opened.payments))
+        proven.verify(gateway_domain(opened.chain_id, opened.payments))
     except (BadSignature, Incoherent):
         return False
     return (
-        one.receipt.gateway == dev_accounts.GATEWAY.address
-        and one.root is not None
-        and any(one.root == batch.root for batch in sales.income.batches)
+        proven.receipt.gateway == dev_accounts.GATEWAY.address
+        and proven.root is not None
+        and any(proven.root == batch.root for batch in sales.income.batches)
     )
 
 
@@ -245,8 +245,8 @@ def summary_of_sales(sales: Sales) -> dict[str, Any]:
         },
         "requests": len(sales.bills),
         "tokens": {
-            "in": sum(one.receipt.input_tokens for one in sales.receipts),
-            "out": sum(one.receipt.output_tokens for one in sales.receipts),
+            "in": sum(proven.receipt.input_tokens for proven in sales.receipts),
+            "out": sum(proven.receipt.output_tokens for proven in sales.receipts),
         },
         "priceUsd6PerMillionTokens": {"in": PRICE.input, "out": PRICE.output},
         "billedUsd6": json_integer(sales.billed_usd6),

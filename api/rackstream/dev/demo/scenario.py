@@ -312,7 +312,7 @@ class DemoScenario:
     async def _until_settled(self) -> None:
         """Wait until the x402 payments of all answered requests are on chain."""
         deadline = time.monotonic() + _COLLECT_PATIENCE_SECONDS
-        while waiting := [one for one in self.customers.taken if not await self._is_used(one)]:
+        while waiting := [auth for auth in self.customers.taken if not await self._is_used(auth)]:
             if time.monotonic() > deadline:
                 raise ScenarioFailure(
                     f"the gateway did not settle {len(waiting)} x402 payments within"
@@ -320,8 +320,8 @@ class DemoScenario:
                 )
             await asyncio.sleep(_POLL_SECONDS)
 
-    async def _is_used(self, one: Authorization) -> bool:
-        return await self.chain.retry(lambda: self.stablecoin.is_used(one.payer, one.nonce))
+    async def _is_used(self, auth: Authorization) -> bool:
+        return await self.chain.retry(lambda: self.stablecoin.is_used(auth.payer, auth.nonce))
 
     async def _until_collected(self) -> None:
         """Wait until all vouchers are collected, the usage of all x402 payments is reported, and
@@ -339,7 +339,7 @@ class DemoScenario:
             )
             if self.charged.spent_usd6 == self.charged.collected_usd6 and not waiting:
                 self.receipts = await self.customers.receipts()
-                if all(one.root is not None for one in self.receipts):
+                if all(proven.root is not None for proven in self.receipts):
                     return
             if time.monotonic() > deadline:
                 raise ScenarioFailure(
@@ -412,7 +412,7 @@ class DemoScenario:
     async def _earned(self, holder: Account) -> int:
         earned = self.share.earned_usd6
         return sum(
-            [await self.chain.retry(partial(earned, one)) for one in self.wallets_of(holder)]
+            [await self.chain.retry(partial(earned, wallet)) for wallet in self.wallets_of(holder)]
         )
 
     async def _reading(self) -> MeterReading:

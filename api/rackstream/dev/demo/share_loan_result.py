@@ -117,23 +117,23 @@ async def share_loan_result_of(
     events = await contract.events(
         ["Borrowed", "Repaid", "SurplusPaid", "Released"], from_block=from_block, to_block=block
     )
-    times = [(await contract.client.block(one.log.block_number)).time for one in events]
+    times = [(await contract.client.block(event.log.block_number)).time for event in events]
     of_lender, *held = [
         await stablecoin.balance_of(owner, block=block)
         for owner in (LENDER.address, loan.wallet, contract.address)
     ]
 
     def total(name: str, field: str) -> int:
-        return sum(one.fields[field] for one in events if one.name == name)
+        return sum(event.fields[field] for event in events if event.name == name)
 
     return ShareLoanResult(
         wallet=loan.wallet,
         principal_usd6=loan.principal_usd6,
         borrowed_at=times[0],
         payments=tuple(
-            (at, one.fields["interestUsd6"] + one.fields["principalUsd6"])
-            for one, at in zip(events, times, strict=True)
-            if one.name == "Repaid"
+            (at, event.fields["interestUsd6"] + event.fields["principalUsd6"])
+            for event, at in zip(events, times, strict=True)
+            if event.name == "Repaid"
         ),
         interest_usd6=total("Repaid", "interestUsd6"),
         surplus_usd6=total("SurplusPaid", "amountUsd6"),

@@ -89,7 +89,7 @@ def newest_block(state: Path) -> tuple[int, int]:
     if the file is not a checkpoint."""
     try:
         headers = [block["header"] for block in json.loads(state.read_bytes())["blocks"]]
-        return max((int(one["number"], 16), int(one["timestamp"], 16)) for one in headers)
+        return max((int(header["number"], 16), int(header["timestamp"], 16)) for header in headers)
     except (KeyError, TypeError, ValueError) as error:
         raise ValueError(f"{state} is not a checkpoint of anvil: {error!r}") from error
 

@@ -119,7 +119,7 @@ def opened_of(
         chain_id=deployment.chain_id,
         cluster_id=cluster_id,
         first_epoch=first_epoch,
-        start_block=min(one.block for one in contracts),
+        start_block=min(contract.block for contract in contracts),
         registry=deployment.address_of("ClusterRegistry"),
         oracle=deployment.address_of("MetricsOracle"),
         waterfall=deployment.address_of("Waterfall"),

@@ -57,7 +57,7 @@ class JournaledAnvil(Anvil):
         blocks = rpc_batch(self.port, [("eth_getBlockByNumber", [hex(n), False]) for n in numbers])
         hashes = [tx_hash for block in blocks for tx_hash in block["transactions"]]
         signed = iter(
-            rpc_batch(self.port, [("eth_getRawTransactionByHash", [one]) for one in hashes])
+            rpc_batch(self.port, [("eth_getRawTransactionByHash", [tx]) for tx in hashes])
         )
         self._journal.extend(
             _Entry(block, [next(signed) for _ in block["transactions"]]) for block in blocks

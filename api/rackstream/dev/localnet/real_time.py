@@ -71,7 +71,7 @@ class LeasePayments:
         """Continue after the payments of an earlier run."""
         for customers in self._customers:
             await customers.resume()
-        self._counted = max(self._counted, min(one.epoch for one in await self._readings()))
+        self._counted = max(self._counted, min(reading.epoch for reading in await self._readings()))
 
     async def settle(self) -> None:
         """Pay for new final epochs, once no past epoch is missing."""

@@ -33,13 +33,13 @@ class Workspace:
 def clear(folder: Path, keep: str = "") -> None:
     """Create the folder, or delete everything in it except `keep`."""
     folder.mkdir(parents=True, exist_ok=True)
-    for one in folder.iterdir():
-        if one.name == keep:
+    for path in folder.iterdir():
+        if path.name == keep:
             continue
-        if one.is_dir() and not one.is_symlink():
-            shutil.rmtree(one, ignore_errors=True)
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path, ignore_errors=True)
         else:
-            one.unlink(missing_ok=True)
+            path.unlink(missing_ok=True)
 
 
 @contextmanager

@@ -27,21 +27,25 @@ def fail_order(offered: OfferedCluster) -> LifeOutcome:
                 call(SUPPLIER.address, offered.offering, "giveBack", cluster, returned),
             ],
         )
-    wallets = [one.account.address for one in offered.investors]
+    wallets = [investor.account.address for investor in offered.investors]
     kept = deposit - returned
     if kept < sold:
         refunds = [
-            call(ANYONE.address, offered.offering, "refund", cluster, one) for one in wallets
+            call(ANYONE.address, offered.offering, "refund", cluster, wallet) for wallet in wallets
         ]
         chain.at(offered.deliver_by, refunds)
-    balances = chain.read(*((offered.platform.stablecoin, "balanceOf", (one,)) for one in wallets))
+    balances = chain.read(
+        *((offered.platform.stablecoin, "balanceOf", (wallet,)) for wallet in wallets)
+    )
     results = []
-    for one, balance in zip(offered.investors, balances, strict=True):
-        paid = one.shares * plan.share_price_usd6
+    for holder, balance in zip(offered.investors, balances, strict=True):
+        paid = holder.shares * plan.share_price_usd6
         refunded = paid - -(-paid * kept // sold)
         if balance != refunded:
-            raise ModelDiffers("at the end", f"the refund of {one.account.name}", balance, refunded)
-        results.append(InvestorResult(one.account.name, one.shares, paid, refunded=refunded))
+            raise ModelDiffers(
+                "at the end", f"the refund of {holder.account.name}", balance, refunded
+            )
+        results.append(InvestorResult(holder.account.name, holder.shares, paid, refunded=refunded))
     return LifeOutcome(
         plan=plan,
         ending=LifeEnding.NOT_DELIVERED,

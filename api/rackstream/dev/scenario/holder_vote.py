@@ -36,7 +36,7 @@ class HolderVote:
         refuses: bool = False,
     ) -> None:
         self._offered, self._refuses = offered, refuses
-        largest = sorted(offered.investors, key=lambda one: -one.shares)
+        largest = sorted(offered.investors, key=lambda investor: -investor.shares)
         self._ballots = list(
             zip(
                 largest,
@@ -44,7 +44,7 @@ class HolderVote:
                 strict=False,
             )
         )
-        consents = [offered.consent([ANYONE], *one)[0].data for one in calls]
+        consents = [offered.consent([ANYONE], *args)[0].data for args in calls]
         self._proposal = [offered.vehicle.address] * len(calls), [0] * len(calls), consents
         self._hash = keccak256(subject.encode())
         [self._id] = offered.chain.read(
@@ -65,7 +65,7 @@ class HolderVote:
             proposer, _ = ballots[0]
             return [call(proposer, governor, "propose", *self._proposal, self.expected.subject)]
         if day == _VOTE_DAY:
-            return [call(voter, governor, "castVote", self._id, one) for voter, one in ballots]
+            return [call(voter, governor, "castVote", self._id, vote) for voter, vote in ballots]
         if day == _EXECUTE_DAY and not self._refuses:
             return [call(ANYONE.address, governor, "execute", *self._proposal, self._hash)]
         return []

@@ -132,7 +132,7 @@ class Life:
         """Run the whole life. Raises ModelDiffers, or ContractReverted if the contracts refuse."""
         plan = self._plan
         self._now = install(self._offered)
-        holdings = tuple(one.shares * USD for one in self._offered.investors)
+        holdings = tuple(investor.shares * USD for investor in self._offered.investors)
         self._model = LifeModel(plan.cost_terms, self._now, holdings)
         self._pass_days(TEST_DAYS, 0)
         self._waiting += accept_and_lend(self._offered)
@@ -226,8 +226,8 @@ class Life:
             (authority, "grantRole", role, NEW_OPERATOR.address, 0),
         ]
         self._votes.append(HolderVote(self._offered, month, "replace the operator", calls))
-        for one in calls:
-            self._waiting += self._offered.consent([SPONSOR], *one, agreed=False)
+        for args in calls:
+            self._waiting += self._offered.consent([SPONSOR], *args, agreed=False)
         return calls
 
     def _replace_operator(self, calls: Sequence[VehicleCall]) -> None:
@@ -235,7 +235,7 @@ class Life:
         self._dismissed_usd6 = self._model.operator_earned
         if self._dismissed_usd6:
             self._waiting.append(self._withdrawal(OPERATOR))
-        self._waiting += [self._offered.act(*one) for one in calls]
+        self._waiting += [self._offered.act(*args) for args in calls]
 
     def _withdrawal(self, operator: Account) -> PlannedCall:
         waterfall, address = self._platform.waterfall, operator.address
@@ -355,7 +355,7 @@ class Life:
             self._mine()
         self._now += 2 * DAY
         offered, model, platform = self._offered, self._model, self._platform
-        owners = [one.account.address for one in offered.investors]
+        owners = [investor.account.address for investor in offered.investors]
         if model.operator_earned > (self._dismissed_usd6 or 0):
             is_replaced = self._dismissed_usd6 is not None
             self._waiting.append(self._withdrawal(NEW_OPERATOR if is_replaced else OPERATOR))
@@ -392,13 +392,13 @@ class Life:
             months=tuple(self._months),
             investors=tuple(
                 InvestorResult(
-                    one.account.name,
-                    one.shares,
-                    one.shares * self._plan.share_price_usd6,
+                    investor.account.name,
+                    investor.shares,
+                    investor.shares * self._plan.share_price_usd6,
                     income=model.holder_usd6(number),
                     proceeds=model.proceeds_usd6(number),
                 )
-                for number, one in enumerate(offered.investors)
+                for number, investor in enumerate(offered.investors)
             ),
             lenders=tuple(
                 LenderResult(loan.service.lent_usd6, loan.lender.of(loan.service.lent_usd6), debt)
@@ -428,7 +428,7 @@ class Life:
     def _defaults(self, when: str, now: int) -> list[bool]:
         """Return whether each loan is in default. `now` is the time of the newest block."""
         facilities, loans = self._offered.facilities, self._model.loans
-        answers = self._offered.chain.read(*((one, "isInDefault", ()) for one in facilities))
+        answers = self._offered.chain.read(*((loan, "isInDefault", ()) for loan in facilities))
         figures = {
             f"default of loan {number}": (int(answer), int(loan.is_in_default(now)))
             for number, (answer, loan) in enumerate(zip(answers, loans, strict=True), 1)
@@ -445,7 +445,10 @@ class Life:
         state, (_, assigned, _), *incomes = offered.chain.read(
             (waterfall, "state", (self._cluster,)),
             (waterfall, "tranches", (self._cluster,)),
-            *((offered.share, "earnedUsd6", (one.account.address,)) for one in offered.investors),
+            *(
+                (offered.share, "earnedUsd6", (holder.account.address,))
+                for holder in offered.investors
+            ),
         )
         _, undistributed, operator, _, _, short, _, lenders, _, reserve, _, holders, _ = state
         figures = {
@@ -543,11 +546,11 @@ class Life:
         has_bid = bool(self._floors) and bid >= self._floors[-1]
         expected = {
             **{
-                one.account.name: (
-                    one.account.address,
+                investor.account.name: (
+                    investor.account.address,
                     model.holder_usd6(number) + model.proceeds_usd6(number),
                 )
-                for number, one in enumerate(offered.investors)
+                for number, investor in enumerate(offered.investors)
             },
             **{
                 lender.name: (lender.address, loan.lender.of(loan.service.lent_usd6))
@@ -566,7 +569,7 @@ class Life:
         balances = offered.chain.read(
             *((platform.stablecoin, "balanceOf", (address,)) for address, _ in expected.values())
         )
-        debts = offered.chain.read(*((one, "debtUsd6", ()) for one in offered.facilities))
+        debts = offered.chain.read(*((loan, "debtUsd6", ()) for loan in offered.facilities))
         self._equal(
             "at the end",
             {

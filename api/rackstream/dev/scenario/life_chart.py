@@ -100,7 +100,7 @@ def _scale(largest: int) -> tuple[int, str]:
 
 def _months(axes: Any, outcome: LifeOutcome) -> list[int]:
     numbers = [month.number for month in outcome.months]
-    step = next(one for one in (1, 3, 6, 12, 24) if len(numbers) / one <= 13)
+    step = next(size for size in (1, 3, 6, 12, 24) if len(numbers) / size <= 13)
     axes.set_xlim(-0.6, numbers[-1] + 0.6)
     axes.set_xticks(range(0, numbers[-1] + 1, step))
     axes.yaxis.set_major_formatter("{x:,g}")
@@ -137,14 +137,14 @@ def _legend(axes: Any, columns: int = 4) -> None:
 def _cash(axes: Any, outcome: LifeOutcome) -> None:
     months = outcome.months
     unit, name = _scale(
-        max(sum((one.operator, *one.lenders, one.reserve, one.holders)) for one in months)
+        max(sum((month.operator, *month.lenders, month.reserve, month.holders)) for month in months)
     )
     numbers, bottom = _months(axes, outcome), [0.0] * len(months)
     for label, colour, values in (
-        ("operator", MUTED, [one.operator for one in months]),
-        ("lenders", BLUE, [sum(one.lenders) for one in months]),
-        ("reserve", ORANGE, [one.reserve for one in months]),
-        ("holders", GREEN, [one.holders for one in months]),
+        ("operator", MUTED, [month.operator for month in months]),
+        ("lenders", BLUE, [sum(month.lenders) for month in months]),
+        ("reserve", ORANGE, [month.reserve for month in months]),
+        ("holders", GREEN, [month.holders for month in months]),
     ):
         heights = [max(value, 0) / unit for value in values]
         axes.bar(numbers, heights, bottom=bottom, width=0.8, color=colour, alpha=0.85, label=label)
@@ -156,13 +156,15 @@ def _cash(axes: Any, outcome: LifeOutcome) -> None:
 
 def _debt(axes: Any, outcome: LifeOutcome) -> None:
     months, numbers = outcome.months, _months(axes, outcome)
-    unit, name = _scale(max((sum(one.debts) for one in months), default=0))
+    unit, name = _scale(max((sum(month.debts) for month in months), default=0))
     axes.set_title(f"Debt after each month, {name}")
     if not outcome.lenders:
         axes.text(0.5, 0.5, "no loans", transform=axes.transAxes, ha="center", color=MUTED)
         return
     _shade(axes, outcome)
-    series = [[one.debts[loan] / unit for one in months] for loan in range(len(outcome.lenders))]
+    series = [
+        [month.debts[loan] / unit for month in months] for loan in range(len(outcome.lenders))
+    ]
     labels = [f"loan {number}" for number in range(1, len(series) + 1)] if series[1:] else ["loan"]
     axes.stackplot(numbers, *series, colors=_LOANS, labels=labels, alpha=0.75, lw=0)
     axes.set_ylim(0, max(map(sum, zip(*series, strict=True))) * 1.22)
@@ -173,9 +175,9 @@ def _coverage(axes: Any, outcome: LifeOutcome) -> None:
     _months(axes, outcome)
     axes.set_title("Coverage of debt service")
     known = [
-        (one.number, one.coverage_bps / BPS)
-        for one in outcome.months
-        if one.coverage_bps is not None
+        (month.number, month.coverage_bps / BPS)
+        for month in outcome.months
+        if month.coverage_bps is not None
     ]
     if not known:
         axes.text(0.5, 0.5, "no debt service", transform=axes.transAxes, ha="center", color=MUTED)
@@ -195,7 +197,9 @@ def _coverage(axes: Any, outcome: LifeOutcome) -> None:
 def _share(axes: Any, outcome: LifeOutcome) -> None:
     """Draw a share's income so far against its price."""
     plan, numbers = outcome.plan, _months(axes, outcome)
-    earned = [one / plan.shares / USD for one in accumulate(one.holders for one in outcome.months)]
+    earned = [
+        usd6 / plan.shares / USD for usd6 in accumulate(month.holders for month in outcome.months)
+    ]
     axes.fill_between(numbers, earned, color=GREEN, alpha=0.2, lw=0)
     axes.plot(numbers, earned, color=GREEN, linewidth=2, label="income so far")
     price = plan.share_price_usd6 / USD
@@ -203,16 +207,16 @@ def _share(axes: Any, outcome: LifeOutcome) -> None:
     axes.set_title("Income a share, dollars")
     axes.set_ylim(0, max(price, *earned) * 1.25)
     if outcome.sale is not None:
-        whole = sum(one.received for one in outcome.investors) / plan.shares / USD
+        whole = sum(investor.received for investor in outcome.investors) / plan.shares / USD
         axes.plot(numbers[-1], whole, "o", color=GREEN, label="with sale and reserve")
     _legend(axes)
 
 
 def _refunds(axes: Any, outcome: LifeOutcome) -> None:
-    unit, name = _scale(max(one.paid for one in outcome.investors))
-    names = [one.name for one in outcome.investors]
-    refunded = [one.refunded / unit for one in outcome.investors]
-    lost = [(one.paid - one.refunded) / unit for one in outcome.investors]
+    unit, name = _scale(max(investor.paid for investor in outcome.investors))
+    names = [investor.name for investor in outcome.investors]
+    refunded = [investor.refunded / unit for investor in outcome.investors]
+    lost = [(investor.paid - investor.refunded) / unit for investor in outcome.investors]
     axes.barh(names, refunded, color=GREEN, alpha=0.85, height=0.62, label="refunded")
     axes.barh(names, lost, left=refunded, color=VERMILLION, alpha=0.85, height=0.62, label="lost")
     axes.invert_yaxis()

@@ -180,7 +180,11 @@ async def _register(
     parts = zip(dev_accounts.HOLDERS, split_evenly(plan.shares, _WEIGHTS), strict=False)
     investors = tuple(Investor(account, part) for account, part in parts if part)
     bidders = [*RIVALS[: len(plan.rivals_usd6)], BUYER]
-    for account in (*(one.account for one in investors), *LENDERS[: len(facilities)], *bidders):
+    for account in (
+        *(holder.account for holder in investors),
+        *LENDERS[: len(facilities)],
+        *bidders,
+    ):
         await actors.admit(account, days=20 * 365)
     domain = oracle_domain(LOCAL_CHAIN_ID, platform.oracle.address)
     set_id = await platform.oracle.reporter_set_id()
@@ -272,8 +276,8 @@ def _prospectus(offered: OfferedCluster) -> list[PlannedCall]:
     loans = list(zip(LENDERS, plan.facilities, offered.facilities, strict=False))
     needs = [
         *(
-            (one.account, one.shares * plan.share_price_usd6, offered.offering)
-            for one in offered.investors
+            (investor.account, investor.shares * plan.share_price_usd6, offered.offering)
+            for investor in offered.investors
         ),
         *((lender, loan.principal_usd6, facility) for lender, loan, facility in loans),
         (CUSTOMER, 10**18, platform.waterfall),
@@ -314,17 +318,17 @@ def sell_shares(offered: OfferedCluster) -> None:
         offered.offered_at + DAY,
         [
             call(
-                one.account.address,
+                investor.account.address,
                 offered.offering,
                 "subscribe",
                 cluster,
-                one.account.address,
-                one.shares,
+                investor.account.address,
+                investor.shares,
             )
-            for one in offered.investors
+            for investor in offered.investors
         ],
     )
-    wallets = [one.account.address for one in offered.investors]
+    wallets = [investor.account.address for investor in offered.investors]
     calls = [call(ANYONE.address, offered.offering, "allot", cluster, wallets)]
     if offered.plan.on_order_bps:
         calls.append(call(ANYONE.address, offered.offering, "release", cluster))

@@ -128,12 +128,12 @@ class LifeOutcome:
             default=None,
         )
 
-    def of_a_share(self, amount: int) -> int:
+    def per_share(self, amount: int) -> int:
         """Divide an amount for all holders by the number of shares."""
         return amount // self.plan.shares
 
     @property
     def paid_back_bps(self) -> int:
         """The investors' receipts, in 1/10,000 of their payments."""
-        paid = sum(one.paid for one in self.investors)
-        return sum(one.received for one in self.investors) * BPS // paid
+        paid = sum(investor.paid for investor in self.investors)
+        return sum(investor.received for investor in self.investors) * BPS // paid

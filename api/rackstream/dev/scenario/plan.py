@@ -272,7 +272,7 @@ class LifePlan:
         """The rent of a GPU-hour in a month."""
         if self.is_down(month):
             return 0
-        return next((one.usd6 for one in reversed(self.rents) if one.month <= month), 0)
+        return next((rent.usd6 for rent in reversed(self.rents) if rent.month <= month), 0)
 
     def busy_bps(self, month: int) -> int:
         """The part of a month in which the GPUs work. Month 0 is their test, at full power."""
@@ -311,7 +311,7 @@ class LifePlan:
 def _within(field: str, value: int, minimum: int, maximum: int, unit: int = 1) -> None:
     """Raise NumberRefused unless `value`, in 1/unit, is within the limits."""
     if not minimum <= value <= maximum:
-        raise NumberRefused(field, *(_typed(one, unit) for one in (value, minimum, maximum)))
+        raise NumberRefused(field, *(_typed(amount, unit) for amount in (value, minimum, maximum)))
 
 
 def _typed(value: int, unit: int) -> str:

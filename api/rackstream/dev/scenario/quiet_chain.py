@@ -66,27 +66,27 @@ class QuietChain:
     def at(self, second: int, calls: Sequence[PlannedCall]) -> None:
         """Mine one block with these transactions, in order. Raises ContractReverted."""
         requests: list[RpcCall] = [("evm_setNextBlockTimestamp", [second])]
-        for one in calls:
-            nonce = self._nonces.get(one.sender)
+        for call in calls:
+            nonce = self._nonces.get(call.sender)
             if nonce is None:
-                nonce = int(rpc(self._port, "eth_getTransactionCount", one.sender, "latest"), 16)
-            self._nonces[one.sender] = nonce + 1
+                nonce = int(rpc(self._port, "eth_getTransactionCount", call.sender, "latest"), 16)
+            self._nonces[call.sender] = nonce + 1
             transaction = {
-                "from": one.sender,
-                "data": "0x" + one.data.hex(),
+                "from": call.sender,
+                "data": "0x" + call.data.hex(),
                 "gas": hex(_GAS_LIMIT),
                 "gasPrice": hex(_GAS_PRICE),
                 "nonce": hex(nonce),
             }
             requests.append(
-                ("eth_sendTransaction", [transaction | ({"to": one.to} if one.to else {})])
+                ("eth_sendTransaction", [transaction | ({"to": call.to} if call.to else {})])
             )
         requests.append(("evm_mine", []))
         hashes = rpc_batch(self._port, requests, _TIMEOUT_SECONDS)[1:-1]
         receipts = rpc_batch(self._port, [("eth_getTransactionReceipt", [each]) for each in hashes])
-        for one, receipt in zip(calls, receipts, strict=True):
+        for call, receipt in zip(calls, receipts, strict=True):
             if receipt is None or receipt["status"] != "0x1":
-                raise self.refusal_of(one)
+                raise self.refusal_of(call)
 
     def refusal_of(self, failed: PlannedCall) -> ContractReverted:
         """The error of a transaction on the newest state; "Unknown" if it has none."""

@@ -109,7 +109,7 @@ class _Table:
         name, value = self._take(field, [])
         if not isinstance(value, list):
             raise Malformed(name, value, "a list of numbers")
-        return tuple(self._scaled(name, one, unit) for one in value)
+        return tuple(self._scaled(name, item, unit) for item in value)
 
     @staticmethod
     def _scaled(name: str, value: Any, unit: int) -> int:
@@ -136,7 +136,7 @@ class _Table:
         name, value = self._take(field, default)
         if not isinstance(value, list):
             raise Malformed(name, value, "a list of tables")
-        return [_Table(f"{name}[{number}]", one) for number, one in enumerate(value, 1)]
+        return [_Table(f"{name}[{number}]", item) for number, item in enumerate(value, 1)]
 
 
 def read_plan(path: Path) -> LifePlan:
@@ -178,7 +178,7 @@ def parse_plan(document: Mapping[str, object]) -> LifePlan:
             for loan in loans
         ),
         rents=tuple(
-            RentFrom(one.number("fromMonth", 1), one.number("price", USD)) for one in prices
+            RentFrom(price.number("fromMonth", 1), price.number("price", USD)) for price in prices
         ),
         utilisation_bps=rent.number("utilisationPercent", 100, 100),
         months_in_advance=rent.number("monthsInAdvance", 1, 0),

@@ -88,8 +88,8 @@ def _table(title: str, columns: Sequence[str]) -> Table:
 
 def _people(outcome: LifeOutcome) -> Table:
     plan = outcome.plan
-    paid = sum(one.paid for one in outcome.investors)
-    received = sum(one.received for one in outcome.investors)
+    paid = sum(investor.paid for investor in outcome.investors)
+    received = sum(investor.received for investor in outcome.investors)
     table = _table(
         "Who paid and who got what", ("", "paid", "got", "a share", "of it back", "still owed")
     )
@@ -97,7 +97,7 @@ def _people(outcome: LifeOutcome) -> Table:
         f"holders of {plan.shares:,} shares",
         _short(paid),
         _short(received),
-        dollars(outcome.of_a_share(received)),
+        dollars(outcome.per_share(received)),
         f"{outcome.paid_back_bps // 100} %",
         "",
     )
@@ -141,15 +141,17 @@ def _years(outcome: LifeOutcome) -> Table:
         months = list(group)
         holders = sum(month.holders for month in months)
         is_last = months[-1] is outcome.months[-1]
-        debt = sum(one.still_owed for one in outcome.lenders) if is_last else sum(months[-1].debts)
-        coverages = [one.coverage_bps for one in months if one.coverage_bps is not None]
+        debt = (
+            sum(loan.still_owed for loan in outcome.lenders) if is_last else sum(months[-1].debts)
+        )
+        coverages = [month.coverage_bps for month in months if month.coverage_bps is not None]
         table.add_row(
             f"year {number}",
             _short(sum(month.income for month in months)),
             _short(sum(month.operator for month in months)),
             _short(sum(sum(month.lenders) for month in months)),
             _short(holders),
-            dollars(outcome.of_a_share(holders)),
+            dollars(outcome.per_share(holders)),
             _short(debt),
             ratio(min(coverages)) if coverages else "–",
         )
@@ -242,13 +244,13 @@ def _reserves(results: Sequence[ReserveResult]) -> Table:
         "With a reserve for operating cost and debt service",
         ("", "held back", "operator lacks", "lenders lack", "months in default"),
     )
-    for one in results:
+    for reserve in results:
         table.add_row(
-            f"{one.days} days" if one.days else "none, as today",
-            _short(one.target),
-            _short(one.operator_short),
-            _short(one.lenders_short),
-            str(one.default_months),
+            f"{reserve.days} days" if reserve.days else "none, as today",
+            _short(reserve.target),
+            _short(reserve.operator_short),
+            _short(reserve.lenders_short),
+            str(reserve.default_months),
         )
     return table
 
@@ -257,7 +259,7 @@ def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str
     """All figures. Amounts are texts of whole 10⁻⁶ dollars, because JSON numbers are not exact."""
     document = {
         **asdict(outcome),
-        "reserves": [asdict(one) for one in reserves],
+        "reserves": [asdict(reserve) for reserve in reserves],
         "paidBack": ratio(outcome.paid_back_bps),
     }
     del document["seconds"]
@@ -275,9 +277,9 @@ _COUNTS: Final = frozenset(
 
 def _converted(value: object, name: str = "") -> object:
     if isinstance(value, dict):
-        return {camel_case(key): _converted(one, camel_case(key)) for key, one in value.items()}
+        return {camel_case(key): _converted(item, camel_case(key)) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_converted(one, name) for one in value]
+        return [_converted(item, name) for item in value]
     if isinstance(value, bool) or value is None or not isinstance(value, int):
         return value
     return value if name in _COUNTS or name.endswith("Bps") else str(value)

@@ -35,12 +35,12 @@ def assign_gpus(leases: Iterable[GpuLease], epoch: Epoch) -> dict[int, frozenset
 
 
 def available_ms_by_gpu(
-    gpus: GpuSet, epoch: Epoch, samples: Iterable[Sample], of_gpu: MeasureGpu
+    gpus: GpuSet, epoch: Epoch, samples: Iterable[Sample], gpu_rule: MeasureGpu
 ) -> dict[GpuId, int]:
     """The available milliseconds of the registered GPUs that have samples, in any order."""
     window = epoch_window_ms(epoch)
     return {
-        gpu.gpu_id: of_gpu(gpu, its_samples, *window).available_ms
+        gpu.gpu_id: gpu_rule(gpu, its_samples, *window).available_ms
         for gpu_id, its_samples in groupby(canonical_samples(samples, *window), attrgetter("gpu"))
         if (gpu := gpus.get(gpu_id)) is not None
     }

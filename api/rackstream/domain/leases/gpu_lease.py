@@ -96,13 +96,13 @@ class GpuLease:
     def refunded_usd6(self) -> int:
         """The refunds to all holders of the lease, including those whose transfer failed."""
         at_end = self.early_end.refund_usd6 if self.early_end else 0
-        return at_end + sum(one.refund_usd6 for one in self.settlements)
+        return at_end + sum(part.refund_usd6 for part in self.settlements)
 
     @property
     def earned_usd6(self) -> int:
         """The cluster's earnings: rent, and the fee for an early end."""
         at_end = self.early_end.fee_usd6 if self.early_end else 0
-        return at_end + sum(one.earned_usd6 for one in self.settlements)
+        return at_end + sum(part.earned_usd6 for part in self.settlements)
 
     def rent_from_usd6(self, epoch: int) -> int:
         """The rent of its hours from `epoch` on."""
@@ -131,4 +131,6 @@ class GpuLease:
         """The placement that serves an hour; None if there is none, or outside the lease."""
         if not self.covers(epoch):
             return None
-        return next((one for one in reversed(self.placements) if one.from_epoch <= epoch), None)
+        return next(
+            (placed for placed in reversed(self.placements) if placed.from_epoch <= epoch), None
+        )

@@ -146,31 +146,31 @@ class ExactPayment:
         return cls(authorization, signature, is_wrapped(given))
 
     def to_payload(self) -> dict[str, Any]:
-        one = self.authorization
+        auth = self.authorization
         return {
             "signature": to_hex(self.signature),
             "authorization": {
-                "from": one.payer,
-                "to": one.to,
-                "value": str(one.value),
-                "validAfter": str(one.valid_after),
-                "validBefore": str(one.valid_before),
-                "nonce": to_hex(one.nonce),
+                "from": auth.payer,
+                "to": auth.to,
+                "value": str(auth.value),
+                "validAfter": str(auth.valid_after),
+                "validBefore": str(auth.valid_before),
+                "nonce": to_hex(auth.nonce),
             },
         }
 
     def packed(self) -> bytes:
         """The settler's packed format. Raises OutOfRange if a value does not fit."""
-        one = self.authorization
-        _require("value", one.value, MAX_VALUE_USD6)
-        _require("validAfter", one.valid_after, MAX_TIME)
-        _require("validBefore", one.valid_before, MAX_TIME)
+        auth = self.authorization
+        _require("value", auth.value, MAX_VALUE_USD6)
+        _require("validAfter", auth.valid_after, MAX_TIME)
+        _require("validBefore", auth.valid_before, MAX_TIME)
         return (
-            address_bytes(one.payer)
-            + one.value.to_bytes(7, "big")
-            + one.valid_before.to_bytes(5, "big")
-            + one.nonce
-            + one.valid_after.to_bytes(5, "big")
+            address_bytes(auth.payer)
+            + auth.value.to_bytes(7, "big")
+            + auth.valid_before.to_bytes(5, "big")
+            + auth.nonce
+            + auth.valid_after.to_bytes(5, "big")
             + len(self.signature).to_bytes(2, "big")
             + self.signature
         )

@@ -93,7 +93,7 @@ class ModelStatement:
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
         """The message that the owner signs. `domain` comes from `model_domain`."""
-        evaluations = b"".join(_hashed(one.name) + one.result_hash for one in self.evaluations)
+        evaluations = b"".join(_hashed(item.name) + item.result_hash for item in self.evaluations)
         values = (
             self.model_id,
             self.weights_hash,
@@ -111,13 +111,13 @@ class ModelStatement:
             "name": self.name,
             "owner": self.owner,
             "weightsHash": to_hex(self.weights_hash),
-            "files": [to_hex(one) for one in self.files],
+            "files": [to_hex(file) for file in self.files],
             "revision": self.revision,
             "licence": self.licence,
             "trainingData": self.training_data,
             "evaluations": [
-                {"name": one.name, "resultHash": to_hex(one.result_hash)}
-                for one in self.evaluations
+                {"name": result.name, "resultHash": to_hex(result.result_hash)}
+                for result in self.evaluations
             ],
             "statedAt": self.stated_at,
         }
@@ -137,11 +137,11 @@ class ModelStatement:
             name=name,
             owner=parse_address(data.get("owner"), "owner"),
             weights_hash=parse_digest(data.get("weightsHash", to_hex(ZERO_DIGEST)), "weightsHash"),
-            files=tuple(parse_digest(one, "files") for one in _entries(data, "files")),
+            files=tuple(parse_digest(entry, "files") for entry in _entries(data, "files")),
             revision=_text(data, "revision"),
             licence=_text(data, "licence"),
             training_data=_text(data, "trainingData"),
-            evaluations=tuple(_evaluation(one) for one in _entries(data, "evaluations")),
+            evaluations=tuple(_evaluation(entry) for entry in _entries(data, "evaluations")),
             stated_at=parse_uint(data.get("statedAt"), "statedAt", 2**40 - 1),
         )
 
@@ -159,19 +159,20 @@ class SignedModelStatement:
 
         Raises BadSignature or Incoherent.
         """
-        one = self.statement
-        if one.owner != owner:
+        stated = self.statement
+        if stated.owner != owner:
             raise Incoherent(
-                f"the statement about {one.name!r} is by {one.owner}; the model's owner is {owner}",
-                value=one.owner,
+                f"the statement about {stated.name!r} is by {stated.owner};"
+                f" the model's owner is {owner}",
+                value=stated.owner,
                 limit=owner,
             )
         self.require_signed(domain)
-        if one.weights_hash != registered_weights:
+        if stated.weights_hash != registered_weights:
             raise Incoherent(
-                f"the statement about {one.name!r} has the weights' hash"
-                f" {to_hex(one.weights_hash)}; registered is {to_hex(registered_weights)}",
-                value=to_hex(one.weights_hash),
+                f"the statement about {stated.name!r} has the weights' hash"
+                f" {to_hex(stated.weights_hash)}; registered is {to_hex(registered_weights)}",
+                value=to_hex(stated.weights_hash),
                 limit=to_hex(registered_weights),
             )
 
@@ -198,7 +199,7 @@ def _hashed(text: str) -> Digest:
 def _text(data: Mapping[str, Any], name: str) -> str:
     text = data.get(name, "")
     # JSON can contain lone surrogates, which UTF-8 cannot encode.
-    if not isinstance(text, str) or any("\ud800" <= one <= "\udfff" for one in text):
+    if not isinstance(text, str) or any("\ud800" <= char <= "\udfff" for char in text):
         raise Malformed(name, text, "a text")
     if len(text) > MAX_TEXT_CHARS:
         raise Oversized(f"characters of {name}", len(text), MAX_TEXT_CHARS)

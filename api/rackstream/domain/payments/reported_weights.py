@@ -37,7 +37,7 @@ class ReportedWeights:
     def stated_in(self, statement: ModelStatement) -> list[str]:
         """The digests of this kind that a statement names."""
         if self.kind == "file":
-            return [one.hex() for one in statement.files]
+            return [file.hex() for file in statement.files]
         return [statement.revision] if statement.revision else []
 
     @classmethod

@@ -44,9 +44,9 @@ class ExactBatch:
             )
         )
 
-    def index_of(self, one: Authorization) -> int | None:
+    def index_of(self, auth: Authorization) -> int | None:
         """A payment's position; None if it is not in the batch with its full amount."""
-        wanted = SettledPayment(one.payer, one.value, int.from_bytes(one.nonce))
+        wanted = SettledPayment(auth.payer, auth.value, int.from_bytes(auth.nonce))
         return self.payments.index(wanted) if wanted in self.payments else None
 
     def credit_at(self, place: int, words: Sequence[int]) -> int | None:
@@ -57,7 +57,7 @@ class ExactBatch:
         """
         payments = enumerate(self.payments)
         payer = self._paid_at(place).payer
-        places = [at for at, one in payments if one is not None and one.payer == payer]
+        places = [at for at, payment in payments if payment is not None and payment.payer == payer]
         amounts = [word & _AMOUNT for word in words if word and _payer(word) == payer]
         if not amounts:
             return 0
@@ -74,9 +74,9 @@ class ExactBatch:
         Raises Incoherent if a payer was credited more than it had paid.
         """
         income: dict[Address, int] = {}
-        for one in self.payments:
-            if one is not None:
-                income[one.payer] = income.get(one.payer, 0) + one.amount_usd6
+        for payment in self.payments:
+            if payment is not None:
+                income[payment.payer] = income.get(payment.payer, 0) + payment.amount_usd6
         for word in words:
             if not word & _AMOUNT:
                 continue
@@ -91,10 +91,10 @@ class ExactBatch:
         return income
 
     def _paid_at(self, place: int) -> SettledPayment:
-        one = self.payments[place]
-        if one is None:
+        payment = self.payments[place]
+        if payment is None:
             raise Malformed("place", place, "the position of a successful payment")
-        return one
+        return payment
 
 
 def _payer(word: int) -> Address:

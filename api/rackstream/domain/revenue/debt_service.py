@@ -53,7 +53,7 @@ class DebtService:
 
     def largest(self) -> Instalment:
         """The largest instalment, or the first of equal ones. The table must not be empty."""
-        return max(self.instalments(), key=lambda one: one.amount_usd6)
+        return max(self.instalments(), key=lambda due: due.amount_usd6)
 
     def burden_up(self, now: int) -> int:
         """The income that a period needs: the next instalment, or the mean of all that are left."""
@@ -88,7 +88,7 @@ class DebtService:
         principal = self.scheduled_down(start) - self.scheduled_down(end)
         # The area below the table, in principal × seconds. Its lines bend at the periods' ends.
         bends = (self.starts_at + n * PERIOD_SECONDS for n in range(len(self.table) + 1))
-        seconds = sorted({start, end, *(one for one in bends if start < one < end)})
+        seconds = sorted({start, end, *(bend for bend in bends if start < bend < end)})
         doubled = sum(
             (self._scaled_principal(before) + self._scaled_principal(after)) * (after - before)
             for before, after in pairwise(seconds)
@@ -101,7 +101,7 @@ class DebtService:
         period, into = divmod(max(second - self.starts_at, 0), PERIOD_SECONDS)
         if period >= len(self.table):
             return 0
-        before, after = ((BPS, *self.table)[period + one] for one in (0, 1))
+        before, after = ((BPS, *self.table)[period + step] for step in (0, 1))
         return before * (PERIOD_SECONDS - into) + after * into
 
 

@@ -85,7 +85,7 @@ def income_sources(
     """
     window = range(max(first, now - WINDOW_HOURS), now)
     hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}
-    paid = [_classified(one, officers) for one in payments if one.epoch > now - WINDOW_HOURS]
+    paid = [_classified(paid, officers) for paid in payments if paid.epoch > now - WINDOW_HOURS]
     unrelated = unrelated_payments(paid, relations, officers)
     by_source: Counter[Source] = Counter()
     by_payer: Counter[Address | None] = Counter()
@@ -97,12 +97,12 @@ def income_sources(
     unknown = by_payer.pop(None, 0)
 
     # A payment that states no period counts as the income of the 30 days before it.
-    stated = [(one.period, one.amount_usd6) for one in payments if one.period is not None]
-    monthly = [one for one in unrelated if one.source is Source.OUTSIDE and one.period is None]
+    stated = [(paid.period, paid.amount_usd6) for paid in payments if paid.period is not None]
+    monthly = [paid for paid in unrelated if paid.source is Source.OUTSIDE and paid.period is None]
     spans = stated + [(range(p.epoch - WINDOW_HOURS, p.epoch), p.amount_usd6) for p in monthly]
     periods = {period for period, _ in spans}
     covered = {epoch for epoch in hours if any(epoch in period for period in periods)}
-    rate = sum(one.amount_usd6 for one in monthly) * len(window) // WINDOW_HOURS
+    rate = sum(paid.amount_usd6 for paid in monthly) * len(window) // WINDOW_HOURS
     end = min(max((period.stop for period, _ in stated if period.start < now), default=0), now)
     if end > max(first, now - STATEMENT_LAG_HOURS):
         latest = range(max(first, end - WINDOW_HOURS), end)
@@ -120,8 +120,8 @@ def income_sources(
     billable = sum(hour.billable_gpu_seconds for hour in hours.values())
     is_known = not unpaid or is_billing_known(contracted, billable, on_chain)
     covered_usd6 = _spread(spans, range(window.start, max(hours, default=0) + 1))
-    outside = sum(one.amount_usd6 for one in unrelated if one.source is Source.OUTSIDE)
-    related = by_source.total() - sum(one.amount_usd6 for one in unrelated)
+    outside = sum(paid.amount_usd6 for paid in unrelated if paid.source is Source.OUTSIDE)
+    related = by_source.total() - sum(paid.amount_usd6 for paid in unrelated)
     return IncomeSources(
         hours=len(window),
         inference_usd6=by_source[Source.INFERENCE],
@@ -139,7 +139,9 @@ def income_sources(
         covered_usd6=covered_usd6,
         covered_gpu_seconds=sum(hours[epoch].busy_gpu_seconds for epoch in covered),
         customers_usd6=sum(
-            one.amount_usd6 - one.fees_usd6 for one in unrelated if one.source is not Source.OUTSIDE
+            paid.amount_usd6 - paid.fees_usd6
+            for paid in unrelated
+            if paid.source is not Source.OUTSIDE
         ),
         excluded_usd6=related + max(outside - rate, 0),
         outside_rate_usd6=rate,
@@ -156,7 +158,7 @@ def unrelated_payments(
         return is_own or any(relation.covers(payment) for relation in relations)
 
     classified = (_classified(payment, officers) for payment in payments)
-    return [one for one in classified if one.period is not None or not is_related(one)]
+    return [paid for paid in classified if paid.period is not None or not is_related(paid)]
 
 
 def _classified(payment: Payment, officers: Collection[Address]) -> Payment:

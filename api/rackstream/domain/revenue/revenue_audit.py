@@ -145,6 +145,6 @@ def _hour(
         None if figures is None else figures.busy_gpu_seconds,
         None if figures is None else figures.billable_gpu_seconds,
         total(payments),
-        total(one for one in payments if is_related(one)),
-        total(one for one in payments if one.payer is None),
+        total(payment for payment in payments if is_related(payment)),
+        total(payment for payment in payments if payment.payer is None),
     )

@@ -134,7 +134,7 @@ class ShareReplay:
         """Move the income of a lost wallet. Its shares and assignments have events of their own."""
         index = self.stream.at(now)
         own = self._changing(lost)
-        for key in [one for one in self.accounts if one.owner == lost and one.payee]:
+        for key in [key for key in self.accounts if key.owner == lost and key.payee]:
             interest = self.accounts[key]
             if not interest.pledged:
                 # Income of assignments that have ended stays where it is.

@@ -86,9 +86,9 @@ class StreamAttribution:
             self._now = to
             return
         self._now = to
-        streamed = sum((one.streamed(start, self.clock) for one in self._fundings), NOTHING)
+        streamed = sum((funding.streamed(start, self.clock) for funding in self._fundings), NOTHING)
         self._per_unit += Fraction(streamed, self.supply)
-        self._fundings = [one for one in self._fundings if one.ends_at > self.clock]
+        self._fundings = [funding for funding in self._fundings if funding.ends_at > self.clock]
 
     def fund(self, ends_at: int, traced: Fraction) -> None:
         """Add a funding, of which `traced` is traced, that ends at `ends_at` in stream time."""
@@ -146,5 +146,6 @@ class StreamAttribution:
         """The traced money that has not streamed yet."""
         clock = self.clock
         return [
-            Funding(clock, one.streamed(clock, one.ends_at), one.ends_at) for one in self._fundings
+            Funding(clock, fund.streamed(clock, fund.ends_at), fund.ends_at)
+            for fund in self._fundings
         ]

@@ -99,7 +99,7 @@ def equivocation(
     """The proof from two reports that `reporter` signed; None if signing both is allowed."""
     if first == second or (first.root, first.figures) == (second.root, second.figures):
         return None
-    rounds = {(one.reporter_set_id, one.epoch, one.round) for one in (first, second)}
+    rounds = {(report.reporter_set_id, report.epoch, report.round) for report in (first, second)}
     common = set(_clusters(first)) & set(_clusters(second))
     if len(rounds) > 1 or not common:
         return None

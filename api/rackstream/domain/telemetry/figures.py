@@ -193,25 +193,25 @@ def measure(
     samples: Iterable[Sample],
     start_ms: int,
     end_ms: int,
-    of_gpu: MeasureGpu = measure_gpu,
+    gpu_rule: MeasureGpu = measure_gpu,
 ) -> Measured:
-    """The sums of all GPUs of a cluster in [start_ms, end_ms), each measured by `of_gpu`.
+    """The sums of all GPUs of a cluster in [start_ms, end_ms), each measured by `gpu_rule`.
 
     `samples` cover [start − LOOKBACK, end), ascending by (gpu, at) and without duplicates, as
     `canonical_samples` returns them. Samples of GPUs that are not in the set are ignored.
     """
     contracted = available = busy = billable = energy = 0
     by_gpu = _grouped(samples)
-    given, of_given = next(by_gpu, (None, iter(())))
+    given, its_samples = next(by_gpu, (None, iter(())))
     for gpu in gpus:
         while given is not None and given < gpu.gpu_id:
-            given, of_given = next(by_gpu, (None, iter(())))
-        one = of_gpu(gpu, of_given if given == gpu.gpu_id else (), start_ms, end_ms)
-        contracted += one.contracted_ms
-        available += one.available_ms
-        busy += one.busy_bps_ms
-        billable += one.billable_bps_ms
-        energy += one.energy_mj
+            given, its_samples = next(by_gpu, (None, iter(())))
+        sums = gpu_rule(gpu, its_samples if given == gpu.gpu_id else (), start_ms, end_ms)
+        contracted += sums.contracted_ms
+        available += sums.available_ms
+        busy += sums.busy_bps_ms
+        billable += sums.billable_bps_ms
+        energy += sums.energy_mj
     return Measured(contracted, available, busy, billable, energy)
 
 
@@ -224,7 +224,7 @@ def epoch_figures(
     epoch: Epoch,
     samples: Iterable[Sample],
     max_watts: int,
-    of_gpu: MeasureGpu = measure_gpu,
+    gpu_rule: MeasureGpu = measure_gpu,
 ) -> ClusterFigures:
     """The figures that reporters sign for `epoch`.
 
@@ -235,14 +235,14 @@ def epoch_figures(
         max_watts: The maximum power of one GPU, from the cluster's specification. Energy is capped
             at contracted time × max_watts (1 W × 1 ms = 1 mJ), so that a broken or forged counter
             never costs more than the hardware can draw.
-        of_gpu: The function of the rules' version for `epoch`.
+        gpu_rule: The function of the rules' version for `epoch`.
 
     Raises:
         OutOfRange: A figure does not fit into 32 bits (more than 1,193,046 GPUs).
     """
     start_ms, end_ms = epoch_window_ms(epoch)
     return floor_figures(
-        gpus.cluster_id, measure(gpus, samples, start_ms, end_ms, of_gpu), max_watts
+        gpus.cluster_id, measure(gpus, samples, start_ms, end_ms, gpu_rule), max_watts
     )
 
 

@@ -198,7 +198,7 @@ class GpuSet:
         """The agents of GPUs in service at any time in [start_ms, end_ms)."""
         return frozenset(gpu.agent for gpu in self.gpus if gpu.in_service(start_ms, end_ms))
 
-    def of_agent(self, agent: Address) -> tuple[GpuRecord, ...]:
+    def agent_gpus(self, agent: Address) -> tuple[GpuRecord, ...]:
         """The GPUs whose samples `agent` signs."""
         return tuple(self._by_agent.get(agent, ()))
 

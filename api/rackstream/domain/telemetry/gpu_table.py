@@ -39,11 +39,11 @@ class GpuTable:
 
     @classmethod
     def of(cls, gpus: Iterable[GpuRecord]) -> GpuTable:
-        return cls._of_entries(sorted(pack_row(gpu) + gpu.uuid.encode() for gpu in gpus))
+        return cls._from_entries(sorted(pack_row(gpu) + gpu.uuid.encode() for gpu in gpus))
 
     @classmethod
     def merged(cls, tables: Iterable[GpuTable]) -> GpuTable:
-        return cls._of_entries(merge(*(table._entries() for table in tables)))
+        return cls._from_entries(merge(*(table._entries() for table in tables)))
 
     @classmethod
     def unpack(cls, roster: Roster, packed_uuids: bytes) -> GpuTable:
@@ -69,7 +69,7 @@ class GpuTable:
         """The GPUs at these positions."""
         return [_record(entry) for entry in self._entries(start, stop)]
 
-    def of_agent(self, agent: bytes) -> list[GpuRecord]:
+    def agent_gpus(self, agent: bytes) -> list[GpuRecord]:
         def agent_at(position: int) -> bytes:
             return self._row(position)[_AGENT]
 
@@ -103,7 +103,7 @@ class GpuTable:
                 else:
                     yield entry
 
-        table = self._of_entries(merge(kept(), self.of(added)._entries()))
+        table = self._from_entries(merge(kept(), self.of(added)._entries()))
         if missing:
             name = to_hex(min(missing))
             raise NotFound(f"GPU {name} is not in the earlier manifest", value=name)
@@ -142,7 +142,7 @@ class GpuTable:
             start += len(uuids)
 
     @classmethod
-    def _of_entries(cls, ascending: Iterable[bytes]) -> GpuTable:
+    def _from_entries(cls, ascending: Iterable[bytes]) -> GpuTable:
         entries, rows, uuids = iter(ascending), [], []
         while page := list(islice(entries, PAGE_GPUS)):
             rows.append(b"".join(entry[:ROW_BYTES] for entry in page))

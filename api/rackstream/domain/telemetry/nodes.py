@@ -60,7 +60,7 @@ class NodeCensus:
         )
 
     def _state(self, agent: bytes) -> NodeState:
-        uuids = [gpu.uuid for gpu in self._table.of_agent(agent) if gpu.in_service(*self._window)]
+        uuids = [gpu.uuid for gpu in self._table.agent_gpus(agent) if gpu.in_service(*self._window)]
         through_ms = self._through_ms.get(agent)
         until = None if through_ms is None else through_ms // 1_000
         return NodeState(to_address(agent), len(uuids), min(uuids), until, agent in self._silent)

@@ -77,7 +77,7 @@ class Balance:
         """The free partitions that go to a process."""
         work, chosen = dict(self._work), set[int]()
         for number in self._heaviest_first(self._free):
-            _, least = min((weight, one) for one, weight in work.items())
+            _, least = min((weight, process) for process, weight in work.items())
             work[least] += self._weights[number]
             if least == process:
                 chosen.add(number)

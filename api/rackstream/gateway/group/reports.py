@@ -40,7 +40,9 @@ class Reports:
         """
         report = {
             "requests": requests,
-            "load": {name: one.in_flight for name, one in self._servers() if one.in_flight},
+            "load": {
+                name: server.in_flight for name, server in self._servers() if server.in_flight
+            },
             "debts": self.accounts.large_debts(self.clock.now()),
         }
         if report != self._published:

@@ -146,7 +146,7 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
         for call in (calls if isinstance(calls, list) else ())
         if isinstance(call, Mapping)
     ]
-    return sum(isinstance(one, Mapping) and bool(one.get("name")) for one in functions)
+    return sum(isinstance(call, Mapping) and bool(call.get("name")) for call in functions)
 
 
 def request_error(status: int, body: bytes) -> RequestError | None:
@@ -207,7 +207,7 @@ def event_error(event: Mapping[str, Any]) -> int | None:
     fields = error if isinstance(error, Mapping) else event
     if "http_status_code" in fields:
         message = str(fields.get("message"))
-        found = (one for text, one in _TGI_FAULTS.items() if message.startswith(text))
+        found = (status for text, status in _TGI_FAULTS.items() if message.startswith(text))
         return next(found, 422)
     status = fields.get("code")
     return status if type(status) is int else 500

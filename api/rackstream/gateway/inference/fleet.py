@@ -142,7 +142,9 @@ class Fleet:
 
     def adopt(self, other: Fleet) -> None:
         """Take over another fleet's content and health. Servers that stay keep their state."""
-        known = {(one.cluster_id, one.upstream.url): one.upstream for one in self._served()}
+        known = {
+            (served.cluster_id, served.upstream.url): served.upstream for served in self._served()
+        }
         served_models = []
         for served in other._served():
             new = served.upstream
@@ -184,7 +186,7 @@ class Fleet:
 
     def operators(self, cluster_id: ClusterId) -> set[Address]:
         """The signers of the cluster's quotes."""
-        return {one.operator for one in self.quotes if one.quote.cluster_id == cluster_id}
+        return {signed.operator for signed in self.quotes if signed.quote.cluster_id == cluster_id}
 
     def servers(self, cluster_id: ClusterId) -> Sequence[Upstream]:
         return self._by_cluster.get(cluster_id, ())
@@ -243,16 +245,16 @@ class Fleet:
             raise UpstreamUnavailable(f"no server for {model!r} is available now; try again later")
         ranked.sort(key=itemgetter(0))
         found = [choice for _, choice in ranked]
-        return [one for one in found if one.served.upstream.has_room] or found
+        return [choice for choice in found if choice.served.upstream.has_room] or found
 
     def _in_regions(
         self, served_models: Sequence[ServedModel], regions: Sequence[str]
     ) -> list[ServedModel]:
         clusters = {served.cluster_id for served in served_models} & self.health.keys()
-        wanted = {one for one in clusters if self.health[one].is_in(regions)}
+        wanted = {cluster for cluster in clusters if self.health[cluster].is_in(regions)}
         if not wanted:
             asked = ", ".join(regions)
-            known = ", ".join(sorted({self.health[one].region for one in clusters} - {""}))
+            known = ", ".join(sorted({self.health[cluster].region for cluster in clusters} - {""}))
             raise NotFound(
                 f"{served_models[0].quote.model!r} is not served in the region {asked}; its"
                 f" regions: {known or 'none'}",
@@ -306,11 +308,11 @@ def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedMo
         name, owner = signed.statement.name, signed.statement.owner
         if name in found:
             raise InvalidInput(f"there are two statements about {name!r}")
-        for one in quotes:
-            if one.quote.model == name and one.quote.model_owner not in (None, owner):
+        for offer in quotes:
+            if offer.quote.model == name and offer.quote.model_owner not in (None, owner):
                 raise InvalidInput(
                     f"the statement about {name!r} is by {owner}; the quote of cluster"
-                    f" {one.quote.cluster_id} names the owner {one.quote.model_owner}"
+                    f" {offer.quote.cluster_id} names the owner {offer.quote.model_owner}"
                 )
         found[name] = signed
     return list(found.values())
@@ -346,7 +348,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
 
 
 def _gpu_ids(uuids: object) -> frozenset[GpuId]:
-    if not isinstance(uuids, list) or not all(isinstance(one, str) and one for one in uuids):
+    if not isinstance(uuids, list) or not all(isinstance(uuid, str) and uuid for uuid in uuids):
         raise InvalidInput("an upstream's gpus must be a list of UUIDs")
     return frozenset(map(gpu_id_of, uuids))
 

@@ -72,7 +72,7 @@ class LeaseMonitor:
                 if is_leased != server.is_leased:
                     _log.info("server", host=server.host, cluster=cluster_id, leased=is_leased)
                 server.is_leased = is_leased
-            if leased and any(not one.gpu_ids and not one.is_leased for one in servers):
+            if leased and any(not server.gpu_ids and not server.is_leased for server in servers):
                 uncertain.append(cluster_id)
         if uncertain and uncertain != self.uncertain:
             _log.warning("the fleet file does not say which GPUs are used", clusters=uncertain)

@@ -265,7 +265,7 @@ class Meter:
     def is_complete(self) -> bool:
         """Whether all choices that have begun are finished."""
         return self._is_whole or (
-            bool(self._choices) and all(one.finish_reason for one in self._choices.values())
+            bool(self._choices) and all(choice.finish_reason for choice in self._choices.values())
         )
 
     def so_far(self) -> Usage:

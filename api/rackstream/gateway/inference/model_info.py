@@ -77,11 +77,15 @@ class ModelInfo:
         while True:
             self._fleet_changed.clear()
             models, statements = self._fleet.models, self._fleet.statements
-            every = {_key(one): one for of in models.values() for one in of}
-            stated = {_key(one): one for name in statements for one in models.get(name, ())}
+            every = {_key(served): served for same in models.values() for served in same}
+            stated = {
+                _key(served): served for name in statements for served in models.get(name, ())
+            }
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(self._follow(one)) for one in every.values()]
-                tasks += [group.create_task(self._follow_weights(one)) for one in stated.values()]
+                tasks = [group.create_task(self._follow(served)) for served in every.values()]
+                tasks += [
+                    group.create_task(self._follow_weights(served)) for served in stated.values()
+                ]
                 await self._fleet_changed.wait()
                 for task in tasks:
                     task.cancel()

@@ -72,10 +72,10 @@ def embeddings(request: InferenceRequest, body: bytes) -> bytes:
     try:
         vectors = list(answer["embeddings"])
         if request.fields.get("encoding_format") == "base64":
-            vectors = [base64.b64encode(struct.pack(f"<{len(one)}f", *one)) for one in vectors]
+            vectors = [base64.b64encode(struct.pack(f"<{len(row)}f", *row)) for row in vectors]
     except (KeyError, TypeError, struct.error):
         raise UpstreamFault("the answer has no embeddings") from None
     tokens = answer.get("prompt_eval_count")
-    data = [{"object": "embedding", "index": i, "embedding": one} for i, one in enumerate(vectors)]
+    data = [{"object": "embedding", "index": i, "embedding": row} for i, row in enumerate(vectors)]
     usage = {"prompt_tokens": tokens, "total_tokens": tokens}
     return to_json({"object": "list", "data": data, "model": request.model, "usage": usage})

@@ -96,7 +96,9 @@ class PaidInference:
         found = dict[ClusterId, Cost]()
         # A cluster's servers differ in cost only by their context.
         context_of = self.model_info.context_tokens
-        distinct = {(one.served.cluster_id, context_of(one.served)): one for one in choices}
+        distinct = {
+            (choice.served.cluster_id, context_of(choice.served)): choice for choice in choices
+        }
         for choice in distinct.values():
             length = self._length(request, choice.served)
             cost = length.cost(request, choice.price, choice.lowest_price)
@@ -130,7 +132,9 @@ class PaidInference:
         if counted is None:
             return request
         if request.endpoint is Endpoint.CHAT and not request.fields.get("truncate_prompt_tokens"):
-            longest = max(self.model_info.context_tokens(one.served) or counted for one in choices)
+            longest = max(
+                self.model_info.context_tokens(choice.served) or counted for choice in choices
+            )
             if counted > longest:
                 reason = f"{counted} tokens > {longest} maximum of the model's context"
                 raise UpstreamAnswered(context_error(reason))
@@ -189,11 +193,15 @@ class PaidInference:
         is_too_late: Callable[[], bool],
     ) -> _Produced | StreamedAnswer:
         failure: RackstreamError | None = None
-        left = [one for one in choices if payment.cluster_id in (None, one.served.cluster_id)]
+        left = [
+            choice for choice in choices if payment.cluster_id in (None, choice.served.cluster_id)
+        ]
         while left:
-            server = await self.slots.take([one.served.upstream for one in left], payment.payer)
+            server = await self.slots.take(
+                [choice.served.upstream for choice in left], payment.payer
+            )
             choice = left.pop(
-                next(i for i, one in enumerate(left) if one.served.upstream is server)
+                next(i for i, choice in enumerate(left) if choice.served.upstream is server)
             )
             begun = None
             try:

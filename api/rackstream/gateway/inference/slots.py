@@ -82,14 +82,14 @@ class Slots:
     def _next(self, server: Upstream) -> tuple[Address, _Waiter] | None:
         for payer, queue in self._queues.items():
             for waiter in queue:
-                if any(one is server for one in waiter.servers):
+                if any(wanted is server for wanted in waiter.servers):
                     return payer, waiter
         return None
 
     def _make_room(self, payer: Address) -> None:
         if self.waiting < self._max_waiting:
             return
-        busiest = max(self._queues, key=lambda one: len(self._queues[one]), default=payer)
+        busiest = max(self._queues, key=lambda key: len(self._queues[key]), default=payer)
         if len(self._queues.get(busiest, ())) <= len(self._queues.get(payer, ())) + 1:
             raise _busy()
         self._end(busiest, self._queues[busiest][-1], None)

@@ -50,7 +50,7 @@ _PREFIX: Final = "RACKSTREAM_GATEWAY_"
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class Setup:
     """The settings and contracts of the gateway to check."""
 
     settings: GatewaySettings
@@ -58,58 +58,58 @@ class Plan:
     deployment: Deployment
 
 
-async def examine(plan: Plan) -> AsyncIterator[Finding]:
+async def examine(setup: Setup) -> AsyncIterator[Finding]:
     """Yield all findings, in the order in which problems should be solved."""
-    client = chain.connect(plan.settings, plan.deployment)
-    timeout = httpx.Timeout(_ANSWER_SECONDS, connect=plan.settings.connect_s)
+    client = chain.connect(setup.settings, setup.deployment)
+    timeout = httpx.Timeout(_ANSWER_SECONDS, connect=setup.settings.connect_s)
     async with httpx.AsyncClient(timeout=timeout) as http:
         try:
             yield good(
                 "account",
-                f"{plan.account} signs receipts, and collects payments at its own gas cost",
+                f"{setup.account} signs receipts, and collects payments at its own gas cost",
             )
             is_chain_there = False
             async for finding in chain.nodes(client, _PREFIX):
                 is_chain_there = is_chain_there or finding.verdict is Verdict.GOOD
                 yield finding
             if is_chain_there:
-                async for finding in _on_chain(plan, client):
+                async for finding in _on_chain(setup, client):
                     yield finding
-            is_running, finding = await host.port(http, plan.settings, plan.account, _SERVICE)
+            is_running, finding = await host.port(http, setup.settings, setup.account, _SERVICE)
             yield finding
             async for finding in host.database(
-                plan.settings,
+                setup.settings,
                 client if is_chain_there else None,
-                plan.account,
-                plan.deployment.contracts["InferencePayments"],
+                setup.account,
+                setup.deployment.contracts["InferencePayments"],
                 _SERVICE,
-                is_running=is_running or plan.settings.peer_url is not None,
+                is_running=is_running or setup.settings.peer_url is not None,
             ):
                 yield finding
-            async for finding in _fleet(plan, client if is_chain_there else None, http):
+            async for finding in _fleet(setup, client if is_chain_there else None, http):
                 yield finding
         finally:
             await client.close()
 
 
-async def _on_chain(plan: Plan, client: ChainClient) -> AsyncIterator[Finding]:
-    payments = InferencePayments(client, plan.deployment.address_of("InferencePayments"))
-    async for finding in chain.deployed(client, plan.deployment):
+async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]:
+    payments = InferencePayments(client, setup.deployment.address_of("InferencePayments"))
+    async for finding in chain.deployed(client, setup.deployment):
         yield finding
-    domain = payments_domain(plan.settings.chain_id, payments.address)
+    domain = payments_domain(setup.settings.chain_id, payments.address)
     steps: Mapping[str, Callable[[], Awaitable[Finding]]] = {
-        "blocks": lambda: chain.blocks(client, plan.settings.depth, _PREFIX),
+        "blocks": lambda: chain.blocks(client, setup.settings.depth, _PREFIX),
         "signing": lambda: chain.signing(payments, domain),
         "balance": lambda: host.balance(
-            plan.settings, client, plan.account, partial(planned_day, plan.settings.collect_s)
+            setup.settings, client, setup.account, partial(planned_day, setup.settings.collect_s)
         ),
-        "gas": lambda: _gas(plan.settings, client),
-        "clock": lambda: chain.clock(client, plan.settings, MAX_CLOCK_LAG_SECONDS),
+        "gas": lambda: _gas(setup.settings, client),
+        "clock": lambda: chain.clock(client, setup.settings, MAX_CLOCK_LAG_SECONDS),
     }
     async for finding in run_steps(steps):
         yield finding
-    dollars = stablecoin.Dollars(client, plan.deployment, plan.account)
-    async for finding in dollars.examine(plan.settings.refund_day_usd6):
+    dollars = stablecoin.Dollars(client, setup.deployment, setup.account)
+    async for finding in dollars.examine(setup.settings.refund_day_usd6):
         yield finding
 
 
@@ -150,11 +150,11 @@ async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
 
 
 async def _fleet(
-    plan: Plan, client: ChainClient | None, http: httpx.AsyncClient
+    setup: Setup, client: ChainClient | None, http: httpx.AsyncClient
 ) -> AsyncIterator[Finding]:
-    payments = plan.deployment.address_of("InferencePayments")
+    payments = setup.deployment.address_of("InferencePayments")
     try:
-        fleet = load_fleet(plan.settings.fleet, gateway_domain(plan.settings.chain_id, payments))
+        fleet = load_fleet(setup.settings.fleet, gateway_domain(setup.settings.chain_id, payments))
     except ConfigurationError as error:
         yield bad(
             "fleet",
@@ -163,11 +163,11 @@ async def _fleet(
         return
     yield good(
         "fleet",
-        f"{plan.settings.fleet}: {len(fleet.models)} models on {len(fleet.clusters)} clusters,"
+        f"{setup.settings.fleet}: {len(fleet.models)} models on {len(fleet.clusters)} clusters,"
         " all quotes with valid signatures",
     )
     if client is not None:
-        async for finding in _on_chain_of(plan, client, fleet):
+        async for finding in _on_chain_of(setup, client, fleet):
             yield finding
     async for finding in check_fleet.servers(fleet, http):
         yield finding
@@ -175,19 +175,19 @@ async def _fleet(
         yield finding
 
 
-async def _on_chain_of(plan: Plan, client: ChainClient, fleet: Fleet) -> AsyncIterator[Finding]:
+async def _on_chain_of(setup: Setup, client: ChainClient, fleet: Fleet) -> AsyncIterator[Finding]:
     """Check the fleet's on-chain state."""
     try:
-        now = await chain.now(plan.settings, client)
-        async for finding in check_fleet.clusters(fleet, client, plan.deployment):
+        now = await chain.now(setup.settings, client)
+        async for finding in check_fleet.clusters(fleet, client, setup.deployment):
             yield finding
-        async for finding in check_fleet.quotes(fleet, client, plan.deployment, now):
+        async for finding in check_fleet.quotes(fleet, client, setup.deployment, now):
             yield finding
-        async for finding in check_fleet.leases(fleet, client, plan.deployment, now):
+        async for finding in check_fleet.leases(fleet, client, setup.deployment, now):
             yield finding
-        async for finding in check_fleet.statements(fleet, client, plan.deployment):
+        async for finding in check_fleet.statements(fleet, client, setup.deployment):
             yield finding
-        dollars = stablecoin.Dollars(client, plan.deployment, plan.account)
+        dollars = stablecoin.Dollars(client, setup.deployment, setup.account)
         async for finding in dollars.exact(fleet.clusters):
             yield finding
     except RackstreamError as error:

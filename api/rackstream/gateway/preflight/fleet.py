@@ -166,7 +166,7 @@ async def servers(fleet: Fleet, http: httpx.AsyncClient) -> AsyncIterator[Findin
     for of_model in fleet.models.values():
         for served in of_model:
             served_models.setdefault(id(served.upstream), []).append(served)
-    reports = await asyncio.gather(*(_server(http, one) for one in served_models.values()))
+    reports = await asyncio.gather(*(_server(http, group) for group in served_models.values()))
     answering: set[str] = set()
     for findings, models in reports:
         answering.update(models)
@@ -192,18 +192,18 @@ async def _server(
     if status >= 500:
         return [noted(subject, f"{host} answered {status} to GET /v1/models")], []
     names = listed_names(listed)
-    found = [one for one in served_models if await _has(ask, names, one.upstream_model)]
+    found = [model for model in served_models if await _has(ask, names, model.upstream_model)]
     findings = []
-    if missing := sorted({one.upstream_model for one in served_models if one not in found}):
+    if missing := sorted({model.upstream_model for model in served_models if model not in found}):
         text = f"{host} answers but does not list {', '.join(missing)}"
         findings.append(noted(subject, text + (f"; it has {', '.join(names)}" if names else "")))
     if found:
-        served = ", ".join(sorted({one.upstream_model for one in found}))
+        served = ", ".join(sorted({model.upstream_model for model in found}))
         findings.append(good(subject, f"{host} serves {served}"))
-    for one in found:
+    for model in found:
         with suppress(UpstreamUnavailable):
-            findings += await _advice(ask, one)
-    return findings, [one.quote.model for one in found]
+            findings += await _advice(ask, model)
+    return findings, [model.quote.model for model in found]
 
 
 async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:

@@ -253,8 +253,10 @@ class Accounts:
 
     def forget_others(self) -> None:
         """Forget the payers that this process no longer owns. They have nothing in progress."""
-        self._payers = {payer: one for payer, one in self._payers.items() if self.owns(payer)}
-        self._channels = {at: one for at, one in self._channels.items() if at[0] in self._payers}
+        self._payers = {payer: cached for payer, cached in self._payers.items() if self.owns(payer)}
+        self._channels = {
+            at: cached for at, cached in self._channels.items() if at[0] in self._payers
+        }
 
     def large_debts(self, now: int) -> dict[Address, dict[Address, int]]:
         """The debts of payers who owe more than half of their credit, by payer and key."""
@@ -263,16 +265,18 @@ class Accounts:
             for payer in self._payers.values()
         }
         return {
-            one: owed for one, owed in debts.items() if 2 * sum(owed.values()) > self.credit_usd6
+            payer: owed
+            for payer, owed in debts.items()
+            if 2 * sum(owed.values()) > self.credit_usd6
         }
 
     def lock_totals(self, now: int) -> tuple[int, Mapping[str, int]]:
         """The number of cached channels with a lock, and the locked amounts by state in 10⁻⁶
         dollars.
         """
-        locked = [one for one in self._channels.values() if one.locked_usd6]
-        states = [one.locked_by_state(now) for one in locked]
-        return len(locked), {kind: sum(one[kind] for one in states) for kind in LockState}
+        locked = [channel for channel in self._channels.values() if channel.locked_usd6]
+        states = [channel.locked_by_state(now) for channel in locked]
+        return len(locked), {kind: sum(state[kind] for state in states) for kind in LockState}
 
     def max_owed_usd6(self, now: int, excluding: Collection[tuple[Address, Address]]) -> int:
         """The largest debt of a payer beyond its locks, in 10⁻⁶ dollars, without the excluded

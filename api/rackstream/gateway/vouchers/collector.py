@@ -188,7 +188,7 @@ class Collector:
     def _delayed(self) -> set[tuple[Address, Address]]:
         """The channels that could not pay and are not yet due for another try."""
         now = asyncio.get_running_loop().time()
-        return {one for one, at in self._retry_at.items() if at > now}
+        return {place for place, at in self._retry_at.items() if at > now}
 
     async def step(self) -> bool:
         """Do one step. Returns whether there is nothing more to do now."""
@@ -250,8 +250,8 @@ class Collector:
         for bill in payable.values():
             vouchers += bill.packed(places)
             lines.append(bill.to_json())
-        receipts = [one for one in leaves if (one.payer, one.key) in payable]
-        root = await self._root([one.hash for one in receipts])
+        receipts = [leaf for leaf in leaves if (leaf.payer, leaf.key) in payable]
+        root = await self._root([leaf.hash for leaf in receipts])
         if root is None:
             return None
         calldata = self.payments.encode_collect(bytes(vouchers), works, root)
@@ -272,7 +272,7 @@ class Collector:
             # The vouchers become public with the transaction.
             self.accounts.mark_public(payer, key)
         batch = await self.store.form(
-            root, calldata, to_json(lines), [one.id for one in receipts], self.clock.now_ms()
+            root, calldata, to_json(lines), [leaf.id for leaf in receipts], self.clock.now_ms()
         )
         _log.info(
             "batch formed",
@@ -291,7 +291,7 @@ class Collector:
             if (due.payer, due.key) not in delayed:
                 owing.setdefault((due.payer, due.key), []).append(due)
         least = self.minimum_amounts.voucher_usd6
-        return {one: its for one, its in owing.items() if _due_usd6(its) >= least}
+        return {place: its for place, its in owing.items() if _due_usd6(its) >= least}
 
     def _least_usd6(self, vouchers: int, is_urgent: bool) -> int:
         """The smallest amount that is worth collecting with this many vouchers."""
@@ -308,7 +308,7 @@ class Collector:
             return True
         now = self.clock.now()
         oldest = min(
-            (one.served_at for one in leaves if (one.payer, one.key) in channels), default=now
+            (leaf.served_at for leaf in leaves if (leaf.payer, leaf.key) in channels), default=now
         )
         is_late = now - oldest >= self.longest_wait_seconds
         return is_late or not self._at_risk.isdisjoint(channels)
@@ -344,22 +344,22 @@ class Collector:
         works: set[Work] = set()
         for start in range(0, len(candidates), _MAX_CONCURRENT_READS):
             some = candidates[start : start + _MAX_CONCURRENT_READS]
-            bills = await asyncio.gather(*(self._bill(*one, owing[one]) for one in some))
-            for one, bill in zip(some, bills, strict=True):
+            bills = await asyncio.gather(*(self._bill(*place, owing[place]) for place in some))
+            for place, bill in zip(some, bills, strict=True):
                 if bill is None:
                     continue
                 wanted = {work for work, _ in bill.parts}
                 if not wanted or bill.due_usd6 < self.minimum_amounts.voucher_usd6:
-                    payer, key = one
-                    due = _due_usd6(owing[one])
+                    payer, key = place
+                    due = _due_usd6(owing[place])
                     _log.warning("channel cannot pay", payer=payer, key=key, due_usd6=due)
-                    self._retry_later(one)
+                    self._retry_later(place)
                     if not wanted:
-                        self._unpayable.add(one)
+                        self._unpayable.add(place)
                 elif len(works | wanted) <= MAX_WORKS:
-                    self._unpayable.discard(one)
+                    self._unpayable.discard(place)
                     works |= wanted
-                    found[one] = bill
+                    found[place] = bill
                 if len(found) == self._max_channels:
                     return found
         return found

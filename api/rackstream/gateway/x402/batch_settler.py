@@ -246,7 +246,7 @@ class BatchSettler:
 
     async def _allocate(self, batch: Batch) -> None:
         """Report the usage of a batch that was settled in advance."""
-        payments = await self.store.of_batch(batch.id)
+        payments = await self.store.payments_in(batch.id)
         settled = [payment for payment in payments if payment.state is PaymentState.SETTLED]
         leaves = _leaves(settled)
         root = merkle_root(leaves)
@@ -291,7 +291,7 @@ class BatchSettler:
             _log.warning("batch was allocated before its usage was reported", batch=batch.id)
             await self.store.move(batch, BatchState.CLOSED)
             return True
-        payments = await self.store.of_batch(batch.id)
+        payments = await self.store.payments_in(batch.id)
         if batch.kind is not SettlementKind.PLAIN and any(
             confirmed.time < payment.authorization.valid_before for payment in payments
         ):
@@ -311,7 +311,7 @@ class BatchSettler:
         if self._mined_in.get(batch.id) == mined.block_hash:
             return
         outcomes = {}
-        payments = await self.store.of_batch(batch.id)
+        payments = await self.store.payments_in(batch.id)
         for payment, is_settled in zip(
             payments, self._are_settled_by(batch, payments, mined), strict=True
         ):
@@ -342,7 +342,7 @@ class BatchSettler:
         if batch.state is BatchState.ALLOCATING:
             await self.store.move(batch, BatchState.CLOSED)
             return
-        payments = await self.store.of_batch(batch.id)
+        payments = await self.store.payments_in(batch.id)
         entries = self.settler.settled_in(mined.logs, self.gateway)
         outcomes = []
         for payment, is_settled in zip(

@@ -90,7 +90,7 @@ async def get_signatures(
     reporter_set_id: Annotated[int, Query(alias="reporterSetId", ge=0, le=UINT32_MAX)],
 ) -> schemas.SignedRoots:
     """Lets a proposer complete a report whose proposer failed."""
-    signed = await reporter_of(request).report_signer.of_epoch(reporter_set_id, Epoch(epoch))
+    signed = await reporter_of(request).report_signer.signed_in(reporter_set_id, Epoch(epoch))
     return schemas.SignedRoots(
         signatures=[
             schemas.SignedRootModel(

@@ -181,12 +181,12 @@ def report(
             if samples is None
             else [
                 {
-                    "sample": sample_json(one.sample),
-                    "leaf": to_hex(sample_leaf(one.sample)),
-                    "root": to_hex(one.root),
-                    "proof": hexes(one.proof),
+                    "sample": sample_json(sample.sample),
+                    "leaf": to_hex(sample_leaf(sample.sample)),
+                    "root": to_hex(sample.root),
+                    "proof": hexes(sample.proof),
                 }
-                for one in samples
+                for sample in samples
             ],
         }
     )

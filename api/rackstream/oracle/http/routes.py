@@ -235,7 +235,7 @@ async def get_gpus(
     body: str | bytes
     if agent is not None:
         own = address_bytes(parse_address(agent, "agent"))
-        body = await asyncio.to_thread(lambda: GpuSet(cluster, table.of_agent(own)).to_manifest())
+        body = await asyncio.to_thread(lambda: GpuSet(cluster, table.agent_gpus(own)).to_manifest())
     elif page is not None:
         if page >= table.pages:
             raise OutOfRange("page", page, 0, table.pages - 1)
@@ -258,7 +258,7 @@ async def get_equivocations(request: Request) -> schemas.Equivocations:
     `rackstream dispute prove-equivocation` submits an entry to the chain, which pays half of the
     reporter's bond to the submitter."""
     proofs = await reporter_of(request).equivocation_detector.equivocations()
-    return schemas.Equivocations(equivocations=[responses.equivocation(one) for one in proofs])
+    return schemas.Equivocations(equivocations=[responses.equivocation(proof) for proof in proofs])
 
 
 operations.get("/livez", summary="Liveness")(get_livez)

@@ -52,9 +52,9 @@ class Gauges:
         )
         waiting = await self.reports.waiting()
         self.metrics.waiting(
-            {one.cluster_id: one.count for one in waiting},
-            {one.cluster_id: one.held_count for one in waiting},
-            {one.cluster_id: max(now - one.final_at, 0) for one in waiting if not one.is_held},
+            {row.cluster_id: row.count for row in waiting},
+            {row.cluster_id: row.held_count for row in waiting},
+            {row.cluster_id: max(now - row.final_at, 0) for row in waiting if not row.is_held},
         )
 
     async def _refresh_account(self) -> None:

@@ -146,7 +146,9 @@ class ChainWatch:
         epochs = await read_together(
             self.client, [(oracle, "nextEpoch", cluster_id) for cluster_id in ids], block.number
         )
-        measured = {one: Epoch(epoch) for one, epoch in zip(ids, epochs, strict=True) if epoch}
+        measured = {
+            number: Epoch(epoch) for number, epoch in zip(ids, epochs, strict=True) if epoch
+        }
         return ChainSnapshot(block, set_id, tuple(reporters), count, measured)
 
 

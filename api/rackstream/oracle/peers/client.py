@@ -72,7 +72,8 @@ class Peer:
         """The ids of the batches from which the peer would compute the epoch. `clusters`: at most
         MAX_CLUSTERS_ASKED."""
         answer = await self._json(
-            f"/v1/peer/epochs/{epoch}/batches", {"clusterId": [str(one) for one in clusters]}
+            f"/v1/peer/epochs/{epoch}/batches",
+            {"clusterId": [str(cluster) for cluster in clusters]},
         )
         return parse_ids(answer.get("batchIds"))
 
@@ -86,7 +87,7 @@ class Peer:
         """The roots of the shards as the peer would propose them, for the clusters whose report it
         expects. `clusters`: at most MAX_CLUSTERS_ASKED."""
         answer = await self._json(
-            f"/v1/peer/epochs/{epoch}/shards", {"clusterId": [str(one) for one in clusters]}
+            f"/v1/peer/epochs/{epoch}/shards", {"clusterId": [str(cluster) for cluster in clusters]}
         )
         listed = parse_object(answer.get("clusters"), "clusters")
         return {

@@ -173,7 +173,7 @@ def _cluster(value: Mapping[str, Any]) -> ClusterProposal:
 
 def parse_ids(value: object) -> tuple[Digest, ...]:
     """Parsed batch ids, ascending and without duplicates. Raises Malformed."""
-    return tuple(sorted({parse_digest(one, "batchIds") for one in parse_list(value, "batchIds")}))
+    return tuple(sorted({parse_digest(text, "batchIds") for text in parse_list(value, "batchIds")}))
 
 
 def _cluster_json(cluster: ClusterProposal) -> dict[str, object]:

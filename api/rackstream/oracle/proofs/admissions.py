@@ -55,7 +55,7 @@ class Admissions:
             self.history.forget_listings()
         return lambda shard: [proofs.get(shard, 0), claims, manifests]
 
-    async def of_shard(
+    async def admit_shard(
         self,
         cluster_id: ClusterId,
         epoch: Epoch,
@@ -70,7 +70,7 @@ class Admissions:
         before_ms = selection.received_before_ms
         named = await self.store.with_ids(split_roots(selection.proof_ids))
         proofs = [it for it in named if (it.cluster_id, it.epoch) == (cluster_id, epoch)]
-        proofs += await self.store.of_shard(cluster_id, epoch, shard, before_ms)
+        proofs += await self.store.read_shard(cluster_id, epoch, shard, before_ms)
         claims = claims_in([*named, *proofs])
         claims += await self.store.claims({claim.pdi for claim in claims}, epoch, before_ms)
         by_chip = await self.history.standing(claims, epoch)
@@ -83,7 +83,7 @@ class Admissions:
         """The GPUs in service of these shards that do not count, each with the reason."""
         found: dict[GpuId, str] = {}
         for shard in shards:
-            if (admission := await self.of_shard(cluster_id, epoch, gpus, shard)) is None:
+            if (admission := await self.admit_shard(cluster_id, epoch, gpus, shard)) is None:
                 break
             found.update(admission.unproven)
         return found

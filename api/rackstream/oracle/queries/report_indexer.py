@@ -164,8 +164,8 @@ class ReportIndexer:
         posted = [await self._posted(report) for report in reports]
         self._may_be_incomplete |= bool(posted)
         await self.store.advance(position, posted, epochs)
-        for one in posted:
-            await self._record_signatures(one)
+        for found in posted:
+            await self._record_signatures(found)
         for entry in epochs:
             self.metrics.counted.labels(str(entry.cluster_id)).set(entry.epoch)
         for report in reports:

@@ -179,11 +179,11 @@ class ReportQueries:
         if part is None:
             raise ReportNotFound(cluster_id, epoch)
         samples = await self.evidence(epoch).samples(epoch, part, gpu_id)
-        of_gpu = samples.samples
+        series = samples.samples
         if at_ms is None:
-            found = await self._ends(cluster_id, epoch, of_gpu)
+            found = await self._ends(cluster_id, epoch, series)
         else:
-            found = [sample for sample in of_gpu if sample.at_ms == at_ms]
+            found = [sample for sample in series if sample.at_ms == at_ms]
         if not found:
             when = "in service" if at_ms is None else f"at {at_ms}"
             raise NotFound(
@@ -195,18 +195,18 @@ class ReportQueries:
         ]
 
     async def _ends(
-        self, cluster_id: ClusterId, epoch: Epoch, of_gpu: Sequence[Sample]
+        self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
         """A GPU's first and last sample in the epoch and in service.
 
         The energy between the two was used in this epoch.
         """
         roster = await self.manifests.roster(cluster_id, epoch)
-        gpu = roster.find(of_gpu[0].gpu) if of_gpu else None
+        gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)
         found = [
             sample
-            for sample in of_gpu
+            for sample in series
             if gpu is not None
             and max(start_ms, gpu.from_ms) <= sample.at_ms < end_ms
             and sample.at_ms <= gpu.until_ms

@@ -165,7 +165,7 @@ class TimeSeries:
             raise Oversized("samples in this period", count, MAX_SAMPLES)
         stored: list[StoredBatches] = []
         for window in windows:
-            stored += (await self.store.of_shards(cluster_id, range(SHARDS), *window)).values()
+            stored += (await self.store.read_shards(cluster_id, range(SHARDS), *window)).values()
         return stored
 
     async def _uuids(self, cluster_id: ClusterId, parts: Sequence[_Part]) -> dict[GpuId, str]:

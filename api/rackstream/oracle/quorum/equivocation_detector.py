@@ -115,7 +115,7 @@ class EquivocationDetector:
         signer = self._signer_of(report)
         if signer is None:
             return
-        known = await self.store.of_round(
+        known = await self.store.list_round(
             report.reporter_set_id, report.epoch, report.round, signer
         )
         if len(known) >= MAX_REPORTS_PER_ROUND:
@@ -159,14 +159,14 @@ class EquivocationDetector:
 
     async def signed_reports(self, reporter_set_id: int, epoch: Epoch) -> list[SignedReport]:
         """The stored reports for an epoch."""
-        return await self.store.of_epoch(reporter_set_id, epoch)
+        return await self.store.list_epoch(reporter_set_id, epoch)
 
     async def equivocations(self) -> list[Equivocation]:
         """One proof for each signer and round, newest first, at most 100."""
         found = []
         for signer, reports in await self.store.repeated(_MAX_PROOFS):
             proofs = (equivocation(signer, *pair) for pair in combinations(reports, 2))
-            proof = next((one for one in proofs if one is not None), None)
+            proof = next((found for found in proofs if found is not None), None)
             if proof is not None:
                 found.append(proof)
         return found

@@ -202,7 +202,7 @@ class Proposer:
         started = time.monotonic()
         set_id = snapshot.reporter_set_id
         needed = quorum(len(snapshot.reporters))
-        proposal = await self.report_signer.of_round(set_id, epoch, round_, clusters)
+        proposal = await self.report_signer.promised_in(set_id, epoch, round_, clusters)
         if proposal is None and round_ > 0:
             finished = await self._signed_by_quorum(snapshot, epoch, clusters, needed)
             if finished is not None:
@@ -286,7 +286,7 @@ class Proposer:
     ) -> tuple[Report, dict[Address, Signature]] | None:
         """A report that a quorum signed in an earlier round, with the signatures."""
         found: defaultdict[tuple[Digest, int], dict[Address, Signature]] = defaultdict(dict)
-        for signed in await self.report_signer.of_epoch(snapshot.reporter_set_id, epoch):
+        for signed in await self.report_signer.signed_in(snapshot.reporter_set_id, epoch):
             found[signed.root, signed.round][self.account] = signed.signature
         others = self._others(snapshot)
         set_id = snapshot.reporter_set_id
@@ -363,14 +363,14 @@ class Proposer:
         `reporters` is the set that the report is for; the chain may have a newer one by now.
         """
         # Only as many signatures as the contract needs, in its order: each costs gas.
-        chosen = [one for one in reporters if one in signatures][: quorum(len(reporters))]
+        chosen = [peer for peer in reporters if peer in signatures][: quorum(len(reporters))]
         agreed = AgreedReport(
             report.reporter_set_id,
             report.epoch,
             report.round,
             report.root,
             tuple(report.figures),
-            b"".join(signatures[one] for one in chosen),
+            b"".join(signatures[peer] for peer in chosen),
         )
         await self.store.add_agreed(agreed, self.clock.now_ms())
         seconds = time.monotonic() - started

@@ -73,7 +73,7 @@ class ReportSigner:
         round_, root = proposal.round, proposal.root
         async with self._lock:
             promised = await self.store.promised(set_id, epoch)
-            self._refuse_another(proposal, [one for one in promised if one.round == round_])
+            self._refuse_another(proposal, [root for root in promised if root.round == round_])
             for signed in await self.store.signed(set_id, epoch):
                 if (signed.round, signed.root) == (round_, root):
                     return signed.signature
@@ -90,7 +90,7 @@ class ReportSigner:
             )
             return signature
 
-    async def of_round(
+    async def promised_in(
         self, reporter_set_id: int, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> Proposal | None:
         """The proposal promised in this round that contains any of these clusters, if any."""
@@ -101,7 +101,7 @@ class ReportSigner:
                     return proposal
         return None
 
-    async def of_epoch(self, reporter_set_id: int, epoch: Epoch) -> list[SignedRoot]:
+    async def signed_in(self, reporter_set_id: int, epoch: Epoch) -> list[SignedRoot]:
         """All reports that were signed for an epoch."""
         return await self.store.signed(reporter_set_id, epoch)
 
@@ -118,9 +118,9 @@ class ReportSigner:
                     proposal = restore(set_id, epoch, promise.round, promise.content)
                     await self.ingest.close([part.cluster_id for part in proposal.clusters], epoch)
 
-    def _refuse_another(self, proposal: Proposal, of_round: list[PromisedRoot]) -> None:
+    def _refuse_another(self, proposal: Proposal, promised: list[PromisedRoot]) -> None:
         clusters = {cluster.cluster_id for cluster in proposal.clusters}
-        for promise in of_round:
+        for promise in promised:
             if promise.root == proposal.root:
                 continue
             other = restore(promise.reporter_set_id, promise.epoch, promise.round, promise.content)

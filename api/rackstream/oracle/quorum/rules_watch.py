@@ -69,7 +69,7 @@ class RulesWatch:
                 )
             known[peer.address] = difference
         self._known = known
-        self.metrics.peer_rules({one: difference is None for one, difference in known.items()})
+        self.metrics.peer_rules({peer: difference is None for peer, difference in known.items()})
 
 
 async def _schedule(peer: Peer) -> RuleSchedule | None:

@@ -40,7 +40,7 @@ class ArchivedBatches(BatchStore):
         self._archive = archive
         self._on_failure = on_failure
 
-    async def of_shards(
+    async def read_shards(
         self,
         cluster_id: ClusterId,
         shards: Collection[int],
@@ -49,7 +49,7 @@ class ArchivedBatches(BatchStore):
         *,
         signed: bool = True,
     ) -> dict[int, StoredBatches]:
-        found = await super().of_shards(cluster_id, shards, from_ms, until_ms, signed=signed)
+        found = await super().read_shards(cluster_id, shards, from_ms, until_ms, signed=signed)
 
         async def add(file: ArchivedShard) -> None:
             block = await self._block(cluster_id, file)

@@ -72,7 +72,7 @@ class ListedEvidence:
         """List by cluster the batches from which this reporter would compute the epoch."""
         start_ms, end_ms = epoch_window_ms(epoch)
         held: dict[ClusterId, list[Digest]] = {cluster_id: [] for cluster_id in clusters}
-        for batch in await self.store.of_window(clusters, start_ms - LOOKBACK_MS, end_ms):
+        for batch in await self.store.list_window(clusters, start_ms - LOOKBACK_MS, end_ms):
             held[batch.cluster_id].append(batch.id)
         return held
 

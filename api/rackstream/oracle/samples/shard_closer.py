@@ -151,7 +151,7 @@ class ShardCloser:
     async def _admit(
         self, hour: _Hour, shard: int, selection: Selection | None
     ) -> Admission | None:
-        return await self.admissions.of_shard(
+        return await self.admissions.admit_shard(
             hour.cluster_id, hour.epoch, hour.gpus, shard, selection
         )
 
@@ -189,7 +189,7 @@ class ShardCloser:
     ) -> list[StoredBatches]:
         start_ms, end_ms = epoch_window_ms(hour.epoch)
         from_ms = start_ms - LOOKBACK_MS
-        read = partial(self.batches.of_shards, hour.cluster_id, signed=signed)
+        read = partial(self.batches.read_shards, hour.cluster_id, signed=signed)
         found = await read(shards, from_ms, end_ms)
         for shard in shards:
             if former := hour.former_shards.get(shard):

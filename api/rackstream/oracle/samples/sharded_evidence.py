@@ -189,7 +189,7 @@ class ShardedEvidence:
         found: dict[GpuId, int] = {}
         for shard, _ in part.shard_roots:
             stored = await self._stored("available_ms", epoch, part, shard)
-            found |= _of_gpus(roster.shard(shard), stored, gpu_ids)
+            found |= _times_by_gpu(roster.shard(shard), stored, gpu_ids)
         return found
 
     async def _part(
@@ -309,7 +309,7 @@ def _differing(own: Mapping[int, ShardSums], roots: Mapping[int, Digest]) -> dic
     return {shard: root for shard, root in theirs.items() if root != own[shard].root}
 
 
-def _of_gpus(gpus: Roster, available_ms: bytes, wanted: Collection[GpuId]) -> dict[GpuId, int]:
+def _times_by_gpu(gpus: Roster, available_ms: bytes, wanted: Collection[GpuId]) -> dict[GpuId, int]:
     times = iter_unpack("<I", available_ms)
     return {gpu.gpu_id: ms for gpu, (ms,) in zip(gpus, times, strict=True) if gpu.gpu_id in wanted}
 

@@ -147,7 +147,7 @@ class BatchStore:
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
         return [ListedBatch(*row) for row in rows]
 
-    async def of_window(
+    async def list_window(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
         """The rows that overlap a window, and each agent's first that declares it complete."""
@@ -167,7 +167,7 @@ class BatchStore:
         rows = await self._window(query, 0, until_ms, cluster=cluster_id, low=low, high=high)
         return b"".join(packed_row(*row) for row in rows)
 
-    async def of_shards(
+    async def read_shards(
         self,
         cluster_id: ClusterId,
         shards: Collection[int],
@@ -198,7 +198,7 @@ class BatchStore:
         return {shard: StoredBatches(blocks[shard], packed[shard]) for shard in shards}
 
     async def counts(self, cluster_id: ClusterId, from_ms: int, until_ms: int) -> dict[int, int]:
-        """The number of samples that `of_shards` returns, by shard. Each new batch adds to it."""
+        """The number of samples that `read_shards` returns, by shard. Each new batch adds to it."""
         return dict(await self._window(_COUNTS, from_ms, until_ms, cluster=cluster_id))
 
     async def progress(self, cluster_id: ClusterId, from_ms: int) -> dict[Address, Progress]:

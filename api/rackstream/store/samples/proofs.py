@@ -110,7 +110,7 @@ class ProofStore:
         proofs = [_judged(row[:4]) for row in rows if row[3] is not None]
         return proofs, {row[0]: Chip(*row[4:]) for row in rows if row[3] is None}
 
-    async def of_shard(
+    async def read_shard(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, received_before_ms: int
     ) -> list[JudgedProof]:
         query = (

@@ -284,28 +284,28 @@ def test_charges__leaf_twice_in_a_batch_and_in_another__counts_once():
     charges = Charges({LEAVES[0]: receipt_of(10)}, {})
     charges.add(STRANGER, ROOT, [LEAVES[0]])
     charges.add(GATEWAY, ROOT, [LEAVES[0], LEAVES[0]])
-    assert not excess_of(charges.of_vouchers({CHANNEL: 10}, 5))
+    assert not excess_of(charges.compare_vouchers({CHANNEL: 10}, 5))
     charges.add(GATEWAY, LEAVES[8], [LEAVES[0]])
-    assert excess_of(charges.of_vouchers({CHANNEL: 20}, 6)) == [10]
+    assert excess_of(charges.compare_vouchers({CHANNEL: 20}, 6)) == [10]
     # It is reported once.
-    assert not excess_of(charges.of_vouchers({CHANNEL: 20}, 7))
+    assert not excess_of(charges.compare_vouchers({CHANNEL: 20}, 7))
 
 
 def test_charges__leaves_of_others__only_keys_with_all_receipts_are_compared():
     other = CHANNEL._replace(key_tail=9)
     charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
     charges.add(GATEWAY, ROOT, LEAVES[:2])
-    assert charges.of_vouchers({CHANNEL: 10, other: 5}, 100) == (1, 1, [])
+    assert charges.compare_vouchers({CHANNEL: 10, other: 5}, 100) == (1, 1, [])
     # A receipt after the newest given one can explain it.
-    assert charges.of_vouchers({CHANNEL: 13}, 101) == (0, 1, [])
-    assert excess_of(charges.of_vouchers({CHANNEL: 13, other: 5}, 100)) == [3]
+    assert charges.compare_vouchers({CHANNEL: 13}, 101) == (0, 1, [])
+    assert excess_of(charges.compare_vouchers({CHANNEL: 13, other: 5}, 100)) == [3]
 
 
 def test_charges__batch_missing__its_receipts_can_explain_the_amount():
     charges = Charges({LEAVES[0]: receipt_of(10)}, {CHANNEL: 100})
     charges.add(GATEWAY, ROOT, None)
-    assert charges.of_vouchers({CHANNEL: 10}, 5) == (0, 1, [])
-    assert excess_of(charges.of_vouchers({CHANNEL: 11}, 5)) == [11]
+    assert charges.compare_vouchers({CHANNEL: 10}, 5) == (0, 1, [])
+    assert excess_of(charges.compare_vouchers({CHANNEL: 11}, 5)) == [11]
 
 
 def exact_batch(*payments: tuple[Address, int, Digest] | None) -> ExactBatch:
@@ -326,8 +326,8 @@ def test_charges__x402_payment_without_its_credit__is_found():
     charges = Charges({LEAVES[0]: exact_receipt(3)}, {})
     charges.add(GATEWAY, ROOT, LEAVES[:2], is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE), (STRANGER, 10, NONCE))
-    assert charges.of_x402(GATEWAY, batch, [credit(PAYER, 7)], LEAVES[:2]) == (1, 1, [])
-    assert excess_of(charges.of_x402(GATEWAY, batch, [credit(PAYER, 5)], LEAVES[:2])) == [2]
+    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, 7)], LEAVES[:2]) == (1, 1, [])
+    assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, 5)], LEAVES[:2])) == [2]
 
 
 def test_charges__x402_payment_failed_or_settled_by_others__agrees():
@@ -335,7 +335,7 @@ def test_charges__x402_payment_failed_or_settled_by_others__agrees():
     charges = Charges(receipts, {})
     charges.add(GATEWAY, ROOT, LEAVES[:3], is_x402=True)
     batch = exact_batch(None, (PAYER, 3, LEAVES[1]))
-    assert charges.of_x402(GATEWAY, batch, [], LEAVES[:3]) == (1, 0, [])
+    assert charges.compare_x402(GATEWAY, batch, [], LEAVES[:3]) == (1, 0, [])
 
 
 def test_charges__x402_payment_unused__must_be_credited():
@@ -343,5 +343,5 @@ def test_charges__x402_payment_unused__must_be_credited():
     charges = Charges({}, {})
     charges.add(GATEWAY, ROOT, leaves, is_x402=True)
     batch = exact_batch((PAYER, 10, NONCE))
-    assert charges.of_x402(GATEWAY, batch, [credit(PAYER, 10)], leaves) == (1, 0, [])
-    assert excess_of(charges.of_x402(GATEWAY, batch, [credit(PAYER, 9)], leaves)) == [1]
+    assert charges.compare_x402(GATEWAY, batch, [credit(PAYER, 10)], leaves) == (1, 0, [])
+    assert excess_of(charges.compare_x402(GATEWAY, batch, [credit(PAYER, 9)], leaves)) == [1]

@@ -153,12 +153,12 @@ class InferenceCustomers:
         try:
             await asyncio.gather(*buying)
         finally:
-            for one in buying:
-                one.cancel()
+            for task in buying:
+                task.cancel()
 
     async def _buy(self, number: int, request: LlmRequest) -> None:
         place = number % sum(_PARTS)
-        buyer = next(one for one in range(len(_PARTS)) if place < sum(_PARTS[: one + 1]))
+        buyer = next(index for index in range(len(_PARTS)) if place < sum(_PARTS[: index + 1]))
         async with self._turns[buyer]:
             body = {
                 "model": MODEL,

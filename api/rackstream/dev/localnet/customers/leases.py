@@ -58,7 +58,7 @@ class LeaseCustomers:
     async def income_usd6(self, kind: IncomeKind) -> int:
         """The cluster's income of one kind, from all payers."""
         events = await self._income_events()
-        return sum(one.fields["amountUsd6"] for one in events if one.fields["kind"] == kind)
+        return sum(event.fields["amountUsd6"] for event in events if event.fields["kind"] == kind)
 
     async def _income_events(self) -> list[DecodedEvent]:
         return await self._chain.retry(

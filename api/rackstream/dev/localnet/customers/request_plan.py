@@ -51,8 +51,8 @@ def plan_requests(trace: LlmTrace, hours: int, an_hour: int) -> RequestPlan:
         "q",
         (
             index
-            for index, one in enumerate(trace.requests)
-            if one.context_tokens + one.generated_tokens <= MAX_TOKENS
+            for index, request in enumerate(trace.requests)
+            if request.context_tokens + request.generated_tokens <= MAX_TOKENS
         ),
     )
     if not possible:

@@ -46,7 +46,7 @@ class ExactAuth(httpx.Auth):
         if answer.status_code != httpx.codes.PAYMENT_REQUIRED or asked is None:
             return
         offers = PaymentRequired.from_header(asked).accepts
-        offer = next((one for one in offers if one.scheme == EXACT), None)
+        offer = next((offer for offer in offers if offer.scheme == EXACT), None)
         if offer is not None:
             authorization = self._authorize(offer, await self._now())
             payment = self._sign(authorization, offer)

@@ -60,7 +60,7 @@ async def register_reporters(
     actors: Actors, members: Sequence[Account] = dev_accounts.REPORTERS
 ) -> None:
     """Make the local reporters the first set, each with its own key as the reporter key."""
-    platform, wanted = actors.platform, [one.address for one in members]
+    platform, wanted = actors.platform, [member.address for member in members]
     if list(await platform.oracle.read("reporters")) == wanted:
         return
     registry = platform.contract("ReporterRegistry")
