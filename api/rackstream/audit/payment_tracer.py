@@ -55,8 +55,6 @@ _IN_SHARE: Final = ("StreamFunded", "Transfer", "IncomeAssigned", "HolderRecover
 
 
 class PaymentTracer(TraceReader):
-    """Traces payments on one deployment."""
-
     def __init__(self, platform: Platform) -> None:
         super().__init__(platform.client)
         self._payments = platform.get(InferencePayments)

@@ -54,7 +54,6 @@ class StuckPayment:
 
     @property
     def calldata(self) -> bytes:
-        """Calldata of the call that forwards it."""
         return contract_abi(self.contract).functions[self.function].encode(self.arguments)
 
 

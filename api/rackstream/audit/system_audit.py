@@ -73,8 +73,6 @@ class AuditResult:
 
 
 class SystemAudit:
-    """Audits one deployment."""
-
     def __init__(
         self,
         platform: Platform,

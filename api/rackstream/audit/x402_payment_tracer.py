@@ -51,8 +51,6 @@ class _Settled(NamedTuple):
 
 
 class X402PaymentTracer(TraceReader):
-    """Traces x402 payments on one deployment."""
-
     def __init__(
         self, platform: Platform, payments: InferencePayments, receipt_domain: Eip712Domain
     ) -> None:

@@ -12,8 +12,6 @@ from rackstream.service.metrics import SendingMetrics
 
 
 class Metrics(SendingMetrics):
-    """The process's metrics, in their own registry."""
-
     def __init__(self) -> None:
         super().__init__("rackstream_gateway")
         self._counters_of = cache(self._find_counters)

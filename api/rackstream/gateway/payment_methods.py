@@ -118,8 +118,6 @@ class Terms:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class PaymentMethods:
-    """Accepts payments by all methods."""
-
     terms: Terms
     accounts: Accounts
     receipt_writer: ReceiptWriter

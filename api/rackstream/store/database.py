@@ -283,7 +283,6 @@ class Database:
             raise DatabaseOfAnother(str(known), str(identity))
 
     async def close(self) -> None:
-        """Close every connection."""
         if self._ping is not None:
             self._ping.cancel()
             await asyncio.wait([self._ping])

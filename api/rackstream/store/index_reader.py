@@ -291,8 +291,6 @@ class IndexSnapshot:
 
 
 class IndexReader:
-    """Reads the index."""
-
     def __init__(self, database: Database) -> None:
         self._database = database
 

@@ -123,8 +123,6 @@ _CLOSE: Final = text(
 
 
 class JournalStore:
-    """The journal of one gateway."""
-
     def __init__(self, database: Database, partitions: Collection[int] = range(LEAD + 1)) -> None:
         """`partitions` are the ones that this process owns; they may change."""
         self._database = database
@@ -209,7 +207,6 @@ class JournalStore:
             )
 
     async def receipt(self, receipt_id: bytes) -> StoredReceipt | None:
-        """A receipt by its id."""
         query = select(receipts).where(receipts.c.id == receipt_id)
         row = (await self._database.read(query)).one_or_none()
         return None if row is None else stored_receipt(row)
@@ -237,7 +234,6 @@ def _channel(row: Row[*tuple[Any, ...]]) -> StoredChannel:
 
 
 def stored_receipt(row: Row[*tuple[Any, ...]]) -> StoredReceipt:
-    """Convert a row of `receipts`."""
     payer, key = to_address(row.payer), to_address(row.key)
     work = Work(ClusterId(row.cluster_id), Digest(row.model_id))
     return record_of(StoredReceipt, row, payer=payer, key=key, work=work)

@@ -50,7 +50,6 @@ class ProcessStore:
         self.own_id = database.lock.process_id
 
     async def register(self, url: str) -> None:
-        """Add this process."""
         row = insert(processes).values(id=self.own_id, url=url, report={})
         await self._database.write(row.on_conflict_do_nothing())
         self._database.lock.is_registered = True

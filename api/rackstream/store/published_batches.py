@@ -70,8 +70,6 @@ _LEAVES: Final = {
 
 
 class PublishedBatchStore:
-    """The published batches of one gateway."""
-
     def __init__(self, database: Database, gateway: Address) -> None:
         self._database = database
         self._gateway = gateway

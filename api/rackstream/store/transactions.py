@@ -137,7 +137,6 @@ class TransactionStore:
         block_hash: Digest | None = None,
         gas_used: int | None = None,
     ) -> None:
-        """Update a transaction's state."""
         await self._database.write(
             _UPDATE,
             {

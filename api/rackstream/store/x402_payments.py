@@ -195,8 +195,6 @@ _USED_BATCHES: Final = _BATCHES.where(
 
 
 class ExactPaymentStore:
-    """The payments of one gateway."""
-
     def __init__(self, database: Database) -> None:
         self._database = database
 
@@ -367,7 +365,6 @@ class ExactPaymentStore:
         tx_hash: Digest | None = None,
         reason: str | None = None,
     ) -> None:
-        """Update a payment's state."""
         await self._database.write(
             _UPDATE, _key(auth) | {"state": state, "tx_hash": tx_hash, "reason": reason}
         )

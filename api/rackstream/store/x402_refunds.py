@@ -68,8 +68,6 @@ class Refund:
 
 
 class RefundStore:
-    """The refunds of one gateway."""
-
     def __init__(self, database: Database) -> None:
         self._database = database
 

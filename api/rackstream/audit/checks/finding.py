@@ -12,8 +12,6 @@ from rackstream.types import Digest
 
 
 class Section(StrEnum):
-    """The subject of a finding."""
-
     REPORTS = "reports"
     """Posted reports, recomputed from the agents' signed samples."""
     WATERFALL = "waterfall"
@@ -37,8 +35,6 @@ class Outcome(StrEnum):
 
 
 class Unit(StrEnum):
-    """The unit of a compared value."""
-
     USD6 = "usd6"
     SHARES = "shares"
     NUMBER = "number"

@@ -135,7 +135,6 @@ class DemoMarket:
             self.paid_usd6 += due
 
     async def leases(self) -> list[GpuLease]:
-        """All leases."""
         return list((await self._reader.book()).leases.values())
 
     async def trade(self, price_usd6: int) -> None:

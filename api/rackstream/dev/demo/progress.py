@@ -53,7 +53,6 @@ class ProgressDisplay:
         return self.progress.add_task(words, total=total, note="")
 
     def step(self, task: TaskID, note: str = "", advance: int = 1) -> None:
-        """Advance a step."""
         self.progress.update(task, advance=advance, note=escape(note))
         if time.monotonic() >= self._line_at + LINE_SECONDS:
             now = next(shown for shown in self.progress.tasks if shown.id == task)

@@ -460,7 +460,6 @@ def summary_of(result: DemoResult) -> dict[str, Any]:
 
 
 def write_report(result: DemoResult, path: Path) -> None:
-    """The tables as a text file."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w") as file:
         print_report(result, Console(file=file, width=REPORT_WIDTH))

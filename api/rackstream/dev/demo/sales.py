@@ -87,17 +87,14 @@ class Sales:
 
     @property
     def billed_usd6(self) -> int:
-        """The total of the customers' bills."""
         return sum(bill.charge_usd6 for bill in self.bills)
 
     @property
     def by_voucher(self) -> PaymentTotals:
-        """Totals of voucher payments."""
         return self._takings(self.income.collections, self.charged.spent_usd6, is_exact=False)
 
     @property
     def by_x402(self) -> PaymentTotals:
-        """Totals of x402 payments."""
         return self._takings(self.income.settlements, self.income.used_usd6, is_exact=True)
 
     def _takings(
@@ -132,7 +129,6 @@ class Sales:
 
     @property
     def dearest(self) -> ProvenReceipt:
-        """The receipt of the most expensive request."""
         return max(self.receipts, key=lambda proven: proven.receipt.charge_usd6)
 
 

@@ -96,7 +96,6 @@ GATEWAY = Account(28, "gateway")
 """The gateway's account, named in the customers' vouchers."""
 
 MODEL_OWNER = Account(29, "model owner")
-"""The owner of the registered model."""
 
 SUPPLIER, REFUSED_INVESTOR, REFUNDED_INVESTOR = _accounts(
     50, ("supplier", "Gorse Holdings", "Hazel Partners")
@@ -117,17 +116,14 @@ _KYC_PROVIDER = Account(KYC_PROVIDER, "KYC provider")
 
 
 def keeper() -> Signer:
-    """The keeper's key."""
     return KEEPER_ACCOUNT.signer
 
 
 def operator() -> Signer:
-    """The cluster's operator."""
     return _OPERATOR.signer
 
 
 def kyc_provider() -> Signer:
-    """The KYC provider's key."""
     return _KYC_PROVIDER.signer
 
 

@@ -101,8 +101,6 @@ _TRIAL_USD6 = 100 * USD
 
 @dataclass(frozen=True)
 class Options:
-    """The options of `rackstream up`."""
-
     trace: Path | None
     requests: Path | None
     rpc_url: str | None

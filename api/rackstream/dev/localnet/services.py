@@ -232,7 +232,6 @@ class ServiceProcesses:
         self._start([self._service("admissions", account, values)])
 
     def stop(self) -> None:
-        """End all services."""
         self._supervisor.release(self._programs)
         self._programs.clear()
 

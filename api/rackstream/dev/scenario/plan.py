@@ -233,7 +233,6 @@ class LifePlan:
 
     @property
     def price_usd6(self) -> int:
-        """The price of all GPUs."""
         return self.gpus * self.gpu_price_usd6
 
     @property
@@ -249,7 +248,6 @@ class LifePlan:
 
     @property
     def rival_bids_usd6(self) -> tuple[int, ...]:
-        """The rivals' bids for all GPUs."""
         return tuple(self.gpus * price for price in self.rivals_usd6)
 
     @property

@@ -33,7 +33,6 @@ def tokenize(text: str) -> list[str]:
 
 
 def count_tokens(text: str) -> int:
-    """The number of tokens in a text."""
     return len(_TOKEN.findall(text))
 
 

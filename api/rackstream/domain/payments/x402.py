@@ -305,7 +305,6 @@ class PaymentResponse:
 
 
 def encode_header(data: Mapping[str, Any]) -> str:
-    """Encode a JSON object for a header."""
     return base64.b64encode(to_json(data)).decode()
 
 

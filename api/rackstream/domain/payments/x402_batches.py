@@ -18,8 +18,6 @@ _CREDIT: Final = 2**64 - 1
 
 
 class SettledPayment(NamedTuple):
-    """A payment that was settled."""
-
     payer: Address
     amount_usd6: int
     nonce: int

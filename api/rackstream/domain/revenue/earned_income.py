@@ -64,7 +64,6 @@ class IncomeIndex:
         self.supply += change
 
     def copy(self) -> IncomeIndex:
-        """The stream as it is now."""
         return replace(self, rates_by_end=dict(self.rates_by_end))
 
     def _streamed(self, time: int) -> tuple[int, int]:

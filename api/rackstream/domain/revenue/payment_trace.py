@@ -70,9 +70,7 @@ class Place(StrEnum):
     CREDIT = "credit"
     """The amount was not used, and is credited to the payer's balance."""
     PLATFORM = "platform"
-    """The platform fee."""
     ROYALTY = "royalty"
-    """The model owner's royalty."""
     STABLECOIN = "stablecoin"
     """The stablecoin's transfer fee."""
     DEFERRED = "deferred"
@@ -237,7 +235,6 @@ class PaymentTrace:
 
     @property
     def paid_usd6(self) -> int:
-        """The total amount of the traced payment."""
         receipt = self.receipt
         return receipt.promised_usd6 if receipt.has_own_payment else receipt.charge_usd6
 

@@ -56,7 +56,6 @@ class IncomeAccount:
         return self.earned(index) >> INDEX_BITS
 
     def copy(self) -> IncomeAccount:
-        """The account as it is now."""
         # The index copies an account for nearly every event; `dataclasses.replace` is much slower.
         income = EarnedIncome(self.income.units, self.income.earned, self.income.index)
         return IncomeAccount(

@@ -79,7 +79,6 @@ class Split:
 
     @property
     def total_usd6(self) -> int:
-        """The total amount distributed."""
         given = max(self.operator_usd6, 0) + max(self.reserve_usd6, 0) + self.holders_usd6
         return given + sum(self.tranches_usd6.values())
 
@@ -115,7 +114,6 @@ class WaterfallAttribution:
         return sum((queue.traced for queue in queues), NOTHING) + self.operator + lent + self.drawn
 
     def receive(self, amount_usd6: int, traced: Fraction = NOTHING) -> None:
-        """Add income."""
         self.undistributed.add(amount_usd6, traced)
 
     def settle(self, final_usd6: int) -> None:
@@ -165,7 +163,6 @@ class WaterfallAttribution:
         return part
 
     def draw(self, amount_usd6: int) -> None:
-        """Draw money from the reserve."""
         self.drawn += self.reserve.take(amount_usd6)
 
     def stream(self, amount_usd6: int) -> Fraction:

@@ -117,7 +117,6 @@ class WaterfallReplay:
     # -- events -----------------------------------------------------------------------------------
 
     def receive(self, amount_usd6: int) -> None:
-        """Add income."""
         self.undistributed_usd6 += amount_usd6
 
     def post(self, epoch: Epoch, at: int) -> None:
@@ -139,7 +138,6 @@ class WaterfallReplay:
         self._reserve_terms = self.terms_at(from_epoch)
 
     def draw(self, amount_usd6: int) -> None:
-        """Take money out of the reserve."""
         self.reserve_usd6 -= amount_usd6
 
     # -- distributions ----------------------------------------------------------------------------

@@ -36,7 +36,6 @@ class MerkleTree:
         return self._nodes[0] if self._nodes else ZERO_DIGEST
 
     def __len__(self) -> int:
-        """The number of leaves."""
         return (len(self._nodes) + 1) // 2
 
     def __contains__(self, leaf: object) -> bool:

@@ -16,7 +16,6 @@ _WORD: Final = 32
 
 
 def is_wrapped(signature: bytes) -> bool:
-    """Whether this is a wrapped signature."""
     return signature.endswith(_MARK)
 
 

@@ -168,7 +168,6 @@ class BatchColumns:
         )
 
     def __len__(self) -> int:
-        """The number of batches."""
         return len(self.batches["count"])
 
     def have_gpus(self, gpu_ids: Iterable[bytes]) -> NDArray[np.bool_]:

@@ -210,7 +210,6 @@ class GpuSet:
         return by_agent
 
     def to_json(self) -> dict[str, object]:
-        """The manifest as a JSON object."""
         return {"clusterId": self.cluster_id, "gpus": [gpu.to_json() for gpu in self.gpus]}
 
     def to_manifest(self) -> str:

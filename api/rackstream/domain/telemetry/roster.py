@@ -62,7 +62,6 @@ class Roster:
         return [shard for shard in range(SHARDS) if starts[shard] < starts[shard + 1]]
 
     def shard(self, shard: int) -> Roster:
-        """The GPUs of one shard."""
         return Roster(self.packed[self._shard_starts[shard] : self._shard_starts[shard + 1]])
 
     def gpu_ids(self, agent: bytes) -> list[bytes]:

@@ -388,7 +388,6 @@ class SampleSet:
 
 
 def sample_json(sample: Sample) -> dict[str, object]:
-    """A sample as a JSON object."""
     return {
         "gpu": to_hex(sample.gpu),
         "atMs": json_integer(sample.at_ms),

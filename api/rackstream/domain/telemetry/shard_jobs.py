@@ -49,7 +49,6 @@ def selected_samples(
 
 
 def batches_in(stored: StoredBatches) -> Iterator[ReceivedBatch]:
-    """Decode all batches."""
     for block in stored.blocks:
         # Small clusters have no blocks, and so do not import numpy.
         from rackstream.domain.telemetry.blocks import BatchColumns

@@ -15,7 +15,6 @@ PERIOD_MS: Final = 300_000
 """The time that a block covers, and the step of stored sums."""
 
 PERIODS: Final = 12
-"""The number of periods in an epoch."""
 
 
 class Block(NamedTuple):

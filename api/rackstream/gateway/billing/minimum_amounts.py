@@ -31,7 +31,6 @@ _GAS_TOLERANCE: Final = 2
 
 
 def collection_gas(vouchers: int) -> int:
-    """The gas of a collection with this many vouchers."""
     return _COLLECTION_GAS + vouchers * _VOUCHER_GAS
 
 
@@ -41,12 +40,10 @@ def collection_bytes(vouchers: int) -> int:
 
 
 def collection_cost_usd6(gas_cost: GasCost, vouchers: int) -> int:
-    """Return the cost of a collection with this many vouchers."""
     return gas_cost.usd6(collection_gas(vouchers), collection_bytes(vouchers))
 
 
 def x402_cost_usd6(gas_cost: GasCost) -> int:
-    """Return the cost of one x402 payment."""
     return gas_cost.usd6(_X402_GAS, _X402_BYTES)
 
 

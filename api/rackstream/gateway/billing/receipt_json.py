@@ -16,7 +16,6 @@ from rackstream.types import Digest
 
 
 def receipt_content(receipt: Receipt) -> bytes:
-    """Encode a receipt as JSON."""
     return to_json(receipt.to_json())
 
 

@@ -29,8 +29,6 @@ _FRAME: Final = struct.Struct("!BQII")
 
 
 class Kind(IntEnum):
-    """The kinds of frames."""
-
     PING = 0
 
     # To the owner.
@@ -70,7 +68,6 @@ class Link(asyncio.Protocol):
         self._ping_timer: asyncio.TimerHandle | None = None
 
     def received(self, kind: int, number: int, head: list[bytes], body: bytes) -> None:
-        """Handle a frame."""
         raise NotImplementedError
 
     def send(

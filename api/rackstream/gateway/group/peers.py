@@ -64,5 +64,4 @@ class Peers:
         return self._peers
 
     def close(self) -> None:
-        """Close all connections."""
         self.follow({})

@@ -70,8 +70,6 @@ class _Produced(NamedTuple):
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class PaidInference:
-    """Serves paid requests."""
-
     fleet: Fleet
     upstreams: Upstreams
     slots: Slots

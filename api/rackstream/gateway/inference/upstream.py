@@ -233,8 +233,6 @@ class Answer:
 
 
 class Upstreams:
-    """Sends requests to servers."""
-
     def __init__(self, *, connect_seconds: float, first_byte_seconds: float, idle_seconds: float):
         self._connect_seconds = connect_seconds
         self._first_byte_seconds = first_byte_seconds
@@ -355,7 +353,6 @@ class Upstreams:
         return False
 
     async def close(self) -> None:
-        """Close all connections."""
         while self._pools:
             self._pools.popitem()[1].close()
 

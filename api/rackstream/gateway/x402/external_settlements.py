@@ -35,8 +35,6 @@ MAX_AGE: Final = Span(20_000, 10_000)
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ExternalSettlements:
-    """Searches the stablecoin's events."""
-
     client: ChainClient
     stablecoin: Stablecoin
     settler: X402Settler

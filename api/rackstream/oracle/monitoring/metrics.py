@@ -13,8 +13,6 @@ _EPOCH_SECONDS = (10, 30, 60, 120, 150, 180, 240, 300, 600, 1_800, 3_600, 10_800
 
 
 class Metrics(SendingMetrics):
-    """The metrics, in a registry of their own."""
-
     def __init__(self) -> None:
         super().__init__("rackstream")
         self._batches = self._counter(

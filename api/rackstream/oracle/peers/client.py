@@ -50,8 +50,6 @@ _FAILURES: Final = (httpx.HTTPError, httpx.InvalidURL)
 
 
 class Peer:
-    """One other reporter."""
-
     def __init__(self, address: Address, url: str, client: httpx.AsyncClient) -> None:
         self.address = address
         self.url = url.rstrip("/")

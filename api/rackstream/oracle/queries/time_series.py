@@ -64,8 +64,6 @@ class Point:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class TimeSeries:
-    """Computes time series for each request."""
-
     watch: ChainWatch
     clock: Clock
     manifests: Manifests

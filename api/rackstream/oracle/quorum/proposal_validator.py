@@ -54,7 +54,6 @@ REASONS: Final = frozenset(
         "other-rules", "omitted", "unknown-batch", "not-closed", "differs", "signed-another",
     }
 )  # fmt: skip
-"""The reasons for which a proposal can be refused."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)

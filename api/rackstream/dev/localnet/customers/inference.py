@@ -256,6 +256,5 @@ class InferenceCustomers:
         return await self._answered(lambda: self._looking.get(path, headers=headers))
 
     async def close(self) -> None:
-        """Close the connections."""
         for client in (*self._buying, self._looking):
             await client.aclose()

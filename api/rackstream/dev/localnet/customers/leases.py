@@ -41,7 +41,6 @@ class LeaseCustomers:
 
     @property
     def paid_usd6(self) -> int:
-        """The total of all lease payments."""
         return sum(self._paid)
 
     async def resume(self) -> None:
