@@ -76,22 +76,22 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", required=True)
     chat = commands.add_parser("chat", help="ask a question and pay by voucher, up to a limit")
     chat.add_argument("--gateway", required=True, help="the gateway's URL, without /v1")
-    chat.add_argument("--limit", type=_usd6, required=True, help="most to spend, in dollars")
+    chat.add_argument("--limit", type=_usd6, required=True, help="spending limit, in dollars")
     chat.add_argument("--model", help="default: the first that the gateway lists")
     chat.add_argument("--max-tokens", type=int, default=256, help="longest answer; default: 256")
     chat.add_argument("prompt", help="the question")
     session = commands.add_parser("session", help="create a session key and print it as an API key")
     session.add_argument(
-        "--limit", type=_usd6, required=True, help="most that it may spend, in dollars"
+        "--limit", type=_usd6, required=True, help="the key's spending limit, in dollars"
     )
     session.add_argument("--days", type=int, default=30, help="days until it expires")
     deposit = commands.add_parser("deposit", help="add to the balance for inference")
     deposit.add_argument("amount", type=_usd6, help="dollars")
     deposit.add_argument(
-        "--again", action="store_true", help="even if you deposited the same in the last 24 hours"
+        "--again", action="store_true", help="repeat a deposit that you made in the last 24 hours"
     )
     for command in (session, deposit):
-        command.add_argument("--gateway", help="a gateway's URL, which then names its account")
+        command.add_argument("--gateway", help="a gateway's URL, to look up its account")
     balance = commands.add_parser("balance", help="show the balance")
     balance.add_argument(
         "--gateway", help="a gateway's URL: also show the API key's limit and expiry"

@@ -42,7 +42,7 @@ _ReceiptId = Annotated[
     str,
     Path(alias="id", pattern="^[0-9a-f]{32}$", description="The value of the header Receipt-Id."),
 ]
-_Limit = Annotated[int, Query(ge=1, le=100, description="Maximum number in the answer.")]
+_Limit = Annotated[int, Query(ge=1, le=100, description="Maximum entries per page.")]
 
 _ROOT: Final = re.compile(r"0x[0-9a-f]{64}\Z")
 

@@ -24,7 +24,7 @@ class NothingToState(NotFound):
     def __init__(self, lease_id: int, epoch: int) -> None:
         super().__init__(
             f"lease {lease_id} is settled until epoch {epoch}, and this reporter has no final"
-            " measurement of a further hour in question",
+            " measurement of the next hour in the requested range",
             value=lease_id,
             limit=epoch,
         )

@@ -265,7 +265,7 @@ class SharedLock(DatabaseLock):
         if self.is_registered and not await connection.scalar(
             "select true from processes where id = %s", self.process_id
         ):
-            raise Conflict("this process was away for too long, and others have taken its payers")
+            raise Conflict("this process was absent too long, and others took over its payers")
         await super()._take_over(connection)
 
 

@@ -125,7 +125,7 @@ def _charged_more(by: int) -> Sales:
 def test_equations_of_sales__an_answer_was_cut_off__its_charge_is_named():
     more = _charged_more(9)
     # Charged for nothing that anybody asked for again.
-    assert any("billed to who pays by them" in text for text in failing(more))
+    assert any("billed to voucher customers" in text for text in failing(more))
     again = replace(more, repeats={actors.DEPOSITORS[0]: 1})
     assert failing(again) == set()
     assert (again.by_voucher.cut_off_usd6, again.by_x402.cut_off_usd6) == (9, 0)
@@ -139,7 +139,7 @@ def test_equations_of_sales__cut_off_for_less_than_nothing_or_more_than_the_dear
 
 def test_equations_of_sales__another_payer_was_cut_off__explains_nothing():
     again = replace(_charged_more(9), repeats={actors.PAYER_BY_REQUEST: 1})
-    assert any("billed to who pays by them" in text for text in failing(again))
+    assert any("billed to voucher customers" in text for text in failing(again))
 
 
 def test_summary_of_sales__sound__is_in_units_and_whole_numbers():

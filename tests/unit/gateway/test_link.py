@@ -88,7 +88,7 @@ async def test_forward__not_accepted__is_not_served(monkeypatch, obstacle):
             owner.membership.owned.clear()
         answer = await client.post(PATH)
     assert answer.status_code == 503
-    assert "is away" in answer.text
+    assert "is down" in answer.text
     assert not owner.membership.requests
 
 

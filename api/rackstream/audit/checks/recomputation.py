@@ -124,7 +124,7 @@ def _verified(batch_id: Digest, body: bytes, hour: ClusterHour) -> SampleBatch:
     """Like `_signed`, but the batch must also belong to the hour's cluster."""
     batch = _signed(batch_id, hour.domain, body)
     if batch.cluster_id != hour.cluster_id:
-        raise InvalidInput(f"it is of cluster {batch.cluster_id}", value=batch.cluster_id)
+        raise InvalidInput(f"it belongs to cluster {batch.cluster_id}", value=batch.cluster_id)
     return batch
 
 

@@ -413,7 +413,7 @@ def _signature_lines(
     needed = quorum(len(posted.reporters)) if posted.reporters else 0
     return [
         Line("epoch", posted.epoch, call.header.epoch, Unit.NUMBER),
-        Line("signatures missing to the quorum", 0, max(needed - len(valid), 0), Unit.NUMBER),
+        Line("signatures short of a quorum", 0, max(needed - len(valid), 0), Unit.NUMBER),
         Line("other signatures", 0, len(signers) - len(valid), Unit.NUMBER),
     ]
 

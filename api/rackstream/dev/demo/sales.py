@@ -167,12 +167,12 @@ def equations_of_sales(sales: Sales) -> list[Equation]:
             sum(_is_proven(proven, sales) for proven in receipts),
         ),
         equal(
-            "collected from vouchers = billed to who pays by them",
+            "collected from vouchers = billed to voucher customers",
             by_voucher.billed_usd6 + by_voucher.cut_off_usd6,
             by_voucher.taken_usd6,
         ),
         equal(
-            "paid by x402 − credited = billed to who pays by it",
+            "paid by x402 − credited = billed to x402 customers",
             by_x402.billed_usd6 + by_x402.cut_off_usd6,
             by_x402.taken_usd6,
         ),

@@ -136,7 +136,7 @@ class Proof:
             if found >= needed:
                 return
         raise TooFewChallenges(
-            f"{found} reporters of epoch {self.epoch} signed the challenges, {needed} must",
+            f"{found} reporters of epoch {self.epoch} signed the challenges, {needed} are needed",
             value=found,
             limit=needed,
         )

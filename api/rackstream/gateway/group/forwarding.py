@@ -130,7 +130,7 @@ class Forwarding:
                 raise Busy("the gateway's process for this request has failed; try again") from None
             if clock.time() > deadline:
                 _log.error("no owner answers", partition=partition, url=peer and peer.url)
-                raise Busy("the gateway's process for this request is away; try again later")
+                raise Busy("the gateway's process for this request is down; try again later")
             await asyncio.sleep(_RETRY_SECONDS)
         return False
 

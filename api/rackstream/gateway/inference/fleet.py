@@ -329,7 +329,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
         raise InvalidInput("an upstream's slots must be at least 1")
     tokenizer = fields.get("tokenizer")
     if tokenizer is not None and str(tokenizer) not in TOKENIZERS:
-        raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; known are {sorted(TOKENIZERS)}")
+        raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; use one of {sorted(TOKENIZERS)}")
     server = Upstream(
         server_url(url), slots, _secret(fields.get("apiKeyFile")), _gpu_ids(fields.get("gpus", []))
     )

@@ -46,7 +46,7 @@ class LeaseMonitor:
             try:
                 await self.refresh(clock.now())
             except (Unavailable, ChainError) as error:
-                _log.warning("the look at leases is delayed", reason=error.message)
+                _log.warning("polling of leases is delayed", reason=error.message)
 
     async def refresh(self, now: int) -> None:
         """Read the leases. If that raises Unavailable or ChainError, known leases still apply."""

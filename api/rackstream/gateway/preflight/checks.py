@@ -118,7 +118,7 @@ async def _gas(settings: GatewaySettings, client: ChainClient) -> Finding:
     if settings.coin_price_usd == 0:
         return good(
             "gas",
-            f"is not compared with amounts: set {_PREFIX}COIN_USD to the price of the chain's coin"
+            f"cost is ignored: set {_PREFIX}COIN_USD to the price of the chain's coin"
             " in dollars if it is worth something",
         )
     gas_cost = GasCost(client, settings.coin_price_usd)

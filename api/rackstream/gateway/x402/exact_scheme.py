@@ -478,7 +478,7 @@ class ExactScheme:
         known = await self.store.find(authorization.payer, authorization.nonce)
         if known is not None and known.payment != signed:
             raise PaymentRefused(
-                "invalid_exact_evm_nonce_already_used", "another payment with it was signed before"
+                "invalid_exact_evm_nonce_already_used", "another payment has used this nonce"
             )
         return known
 

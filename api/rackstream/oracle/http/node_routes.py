@@ -39,13 +39,13 @@ class NodeList(Model):
 
 @nodes.get(
     "/v1/clusters/{id}/nodes",
-    summary="Which nodes send samples",
+    summary="List a cluster's nodes, silent ones first",
     responses=problems(400, 404, 422, 503),
 )
 async def get_nodes(
     request: Request,
     cluster_id: ClusterIdPath,
-    root: Annotated[str | None, Query(description="Default: the current GPU set's.")] = None,
+    root: Annotated[str | None, Query(description="A GPU set's root; default: current.")] = None,
     offset: Annotated[int, Query(ge=0, le=UINT32_MAX, description="Nodes to skip.")] = 0,
     limit: Annotated[int, Query(ge=1, le=1_000, description="Maximum number of nodes.")] = 100,
 ) -> NodeList:

@@ -34,7 +34,7 @@ class Challenge(Model):
 
     epoch: int
     reporter: Account
-    signature: str = Field(description="EIP-712, of `Challenge(uint32 epoch)`, as agents sign.")
+    signature: str = Field(description="The EIP-712 signature of `Challenge(uint32 epoch)`.")
     is_needed: bool = Field(description="Whether the reporter takes the cluster's proofs.")
     spread_ms: int = Field(description="Agents should spread their proofs over this time.")
 
@@ -43,7 +43,7 @@ class ReportVerdict(Model):
     """The result of one chip's report."""
 
     gpu_id: Hash
-    refusal: str | None = Field(description="Why it proves nothing; null if it is valid.")
+    refusal: str | None = Field(description="Why it was refused; null if it is valid.")
 
 
 class ProofReceipt(Model):
@@ -188,7 +188,7 @@ async def get_unproven(
 
 
 @proofs.get(
-    "/v1/chips", tags=["clusters"], summary="Which chips are held", responses=problems(422, 503)
+    "/v1/chips", tags=["clusters"], summary="List claimed chips", responses=problems(422, 503)
 )
 async def get_chips(
     request: Request,
@@ -242,7 +242,7 @@ async def get_proof(
 @proofs.get(
     _ROOT + "/proof-ids",
     tags=["peers"],
-    summary="Which proofs are behind a shard's root",
+    summary="List the proofs behind a shard's root",
     response_class=Response,
     responses=documents(_BINARY, 400, 422, 503),
 )

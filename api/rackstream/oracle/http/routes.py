@@ -123,7 +123,7 @@ async def get_metrics(
         int, Query(ge=60, le=UINT32_MAX, description="Seconds per point.", examples=[300])
     ] = 300,
     by_gpu: Annotated[
-        bool, Query(alias="byGpu", description="List each GPU; at most 10,000 in all points.")
+        bool, Query(alias="byGpu", description="List each GPU; GPUs × points ≤ 10,000.")
     ] = False,
 ) -> schemas.MetricSeries:
     """Computed from this reporter's samples with the same formulas as reports. At most 1,000

@@ -50,7 +50,7 @@ async def get_shard_roots(
 
 @shards.get(
     _SHARD + "/roots/{root}",
-    summary="Which batches are behind a shard's root",
+    summary="List the batches behind a shard's root",
     response_class=Response,
     responses=documents(_BINARY, 400, 404, 422, 503),
 )
@@ -81,7 +81,7 @@ async def get_shard_batches(
 
 @shards.post(
     _SHARD + "/batches",
-    summary="Some of a shard's batches",
+    summary="Get selected batches of a shard",
     response_class=Response,
     responses=documents(JSON_LINES, 400, 404, 413, 422, 503),
     openapi_extra=request_body({"type": "string", "format": "binary"}, _BINARY),
