@@ -30,7 +30,7 @@ const batches = (() => {
     return new wallet.Halt(otherwise, ...step.paymaster ? [['Pay the network fee myself', job.again({ batch: 'atomic' })]] : []);
   };
 
-  /** Returns the batch's id. */
+  /** Sends the batch and returns its id. */
   const send = async (job, step, from) => {
     const calls = step.calls.map(({ to, data }) => ({ to, data, value: '0x0' }));
     const capabilities = step.paymaster ? { paymasterService: { url: location.origin + step.paymaster } } : {};
@@ -43,7 +43,7 @@ const batches = (() => {
     }
   };
 
-  /** Undefined while the batch waits, or if the wallet does not say. The server then searches the blocks. */
+  /** The batch's transaction hash; undefined while it is pending or unknown. The server then searches the blocks. */
   const hashOf = async (job, step, id) => {
     const { status, receipts } = await query(job.provider, 'wallet_getCallsStatus', [id]);
     const hash = receipts?.at(-1)?.transactionHash;

@@ -40,7 +40,7 @@
       if (!left.has(pane)) left.set(pane, new Set(terms));
       const parts = split(node.data, left.get(pane));
       if (parts.length === 1) continue;
-      // One element for one node, so that a grid keeps its cells.
+      // Replace one node by one element, so that a grid keeps its cells.
       const standIn = document.createElement('span');
       standIn.append(...parts);
       node.replaceWith(standIn);
@@ -59,7 +59,7 @@
   addEventListener('scroll', () => place({ target: document.activeElement }), { passive: true });
   addEventListener('keydown', ({ key, target }) => { if (key === 'Escape' && target.localName === 'dfn') target.blur(); });
 
-  // A renewal compares the page with the server's.
+  // Restore the text before a refresh, which compares the page with the server's.
   document.addEventListener('renewing', () => {
     for (const [node, standIn] of replaced) standIn.replaceWith(node);
     replaced = [];

@@ -1,6 +1,6 @@
 'use strict';
 
-/* The chat, API keys, and a payment on its way. The browser asks the gateway itself: this page's server sees no
+/* The chat, API keys, and a payment on its way. The browser calls the gateway directly: this page's server sees no
    question and no answer. What the gateway or the model says is only ever set as text. */
 {
   const { Halt, address, ask, begin, element, isBusy, pause, refuse, show, stored } = wallet;
@@ -81,7 +81,7 @@
     }
   }
 
-  /** What an answer cost, and the link that follows that money. */
+  /** A paragraph with the cost of an answer, with a link to the payment's trace. */
   const billOf = async (id) => {
     const bill = element('p', { className: 'bill' });
     try {

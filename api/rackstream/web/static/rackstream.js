@@ -32,7 +32,7 @@ const growing = (element) => {
   }, units);
 };
 
-/** Make `old` like `fresh`. What is equal stays, and with it focus and open details. An element with a state shows what
+/** Make `old` like `fresh`. Equal nodes stay, and so do focus and open details. An element with a state shows what
     the reader's wallet does: it is left alone, wherever its siblings come and go. Another id is another thing, such as
     the row of another cluster, whose buttons must not stay. */
 const renew = (old, fresh) => {
@@ -74,7 +74,7 @@ document.addEventListener('DOMContentLoaded', () => {
   dark.addEventListener('change', showTheme);
   showTheme();
 
-  // The server says what time it is, the browser counts on.
+  // Take the time from the server, and let the browser count from there.
   let started, amounts;
   const show = () => {
     const now = Number(root.dataset.now) + (performance.now() - started) / 1000;
@@ -108,7 +108,7 @@ document.addEventListener('DOMContentLoaded', () => {
       const answer = await fetch(address);
       if (!answer.ok) throw new Error(answer.status);
       const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
-      // An answer that took longer than a later one has older figures.
+      // Ignore a slow answer that arrives after a newer one.
       if (number < shown) return;
       shown = number;
       document.dispatchEvent(new Event('renewing'));

@@ -5,7 +5,7 @@
    server's test account (trial_account.py) can take a wallet's place. */
 const wallet = (() => {
   const { chain, network, chainParameters, kycUrl, hasAdmissions, hasTestAccount } = document.currentScript.dataset;
-  /** Pages of an address act for it. The others act for whoever's wallet it is. */
+  /** The pages of an address act for that address. Other pages act for the connected wallet. */
   const pageOwner = location.pathname.match(/^\/portfolio\/(0x[0-9a-fA-F]{40})/)?.[1];
   const PATIENCE_MS = 15_000, POLL_MS = 400, MAX_POLL_MS = 15_000, SLOW_MS = 180_000, GIVE_UP_MS = 3_600_000;
   const BUSY = ['asking', 'signing', 'sent'];
@@ -13,11 +13,11 @@ const wallet = (() => {
   const UNKNOWN_CHAIN = 4902;
   const NO_HASH = `0x${'0'.repeat(64)}`;
 
-  /** What anybody can do for the owner, who gets the money. The rest is the owner's decision. */
+  /** Actions that anybody can send for the owner, who gets the money. Only the owner can send the others. */
   const FOR_OTHERS = { claim: 'Claim', refund: 'Refund' };
   const FOR_INVESTORS = ['subscribe', 'order', 'post-offer', 'purchase', 'lend', 'bid', 'share-loan/buy'];
 
-  /** By the code of a wallet's error. */
+  /** Messages for a wallet's error codes. */
   const REASONS = {
     4001: 'You declined in your wallet. Nothing was sent.',
     4100: 'Your wallet does not let this page use your account. Allow it there, then try again.',
@@ -61,7 +61,7 @@ const wallet = (() => {
     } catch { return null; }
   };
 
-  /** What the server answers; with a body, to a POST. Its refusals are sentences for the visitor. */
+  /** Fetches the server's answer, by POST if there is a body. Its refusals are sentences for the visitor. */
   const ask = async (path, body) => {
     let answer, content;
     try {
@@ -78,7 +78,7 @@ const wallet = (() => {
 
   /* Places: parts of the page with buttons and a status line. */
 
-  /** The server's times, as the pages write them. */
+  /** Rewrites the server's times in the pages' format. */
   const withDays = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d UTC)/g, (written, day, time) => {
     const [, date, month, year] = new Date(day).toUTCString().split(' ');
     return year ? `${Number(date)} ${month} ${year}, ${time}` : written;
@@ -217,7 +217,7 @@ const wallet = (() => {
     showOwnView();
   };
 
-  /** A page with a personal part is asked for again, for the connected account. */
+  /** Reloads a page that has a personal part, for the connected account. */
   const showOwnView = () => {
     const page = new URL(location.href), own = address() ?? '';
     if (document.readyState !== 'complete' || !document.querySelector('[data-personal]') || (page.searchParams.get('for') ?? '') === own) return;
@@ -258,7 +258,7 @@ const wallet = (() => {
     }
   };
 
-  /** A refusal, with the way to what the account or its loan wallet lacks. */
+  /** A refusal, with a link to get what the account or its loan wallet lacks. */
   const withRemedy = async (place, account, error, job, retry) => {
     if (error.problem === 'loan-wallet-not-admitted') {
       const cluster = Number(job.clusters), wish = { kind: 'loan-wallet', clusterId: cluster };
@@ -292,7 +292,7 @@ const wallet = (() => {
     });
     document.body.append(dialog);
     dialog.showModal();
-    // Reading starts at the amount, and a held Enter key signs nothing.
+    // Focus the dialog, so that reading starts at the amount and a held Enter key signs nothing.
     dialog.tabIndex = -1;
     dialog.focus();
     dialog.scrollTop = 0;
@@ -307,7 +307,7 @@ const wallet = (() => {
     attempts.set(place, attempt);
     const isShown = () => attempts.get(place) === attempt;
     const again = (changes) => () => start(place, { ...job, ...changes });
-    // What earlier steps have done stays in view, above all if a later one fails.
+    // Keep the results of earlier steps in view, especially if a later one fails.
     const say = (state, text, more = []) => {
       if (isShown()) show(place, state, [earlier, text].filter(Boolean).join('\n'), [...more, ...(job.links ?? []).map(buttonOf)]);
     };
@@ -399,7 +399,7 @@ const wallet = (() => {
       return showAccount();
     };
 
-    /** What became of a step. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
+    /** Polls a step's outcome. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
     const follow = async (step, hash, { since, sender, nonce, batchId }) => {
       const sentAt = performance.now(), { to, data } = step.calls?.at(-1) ?? step;
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
@@ -467,13 +467,13 @@ const wallet = (() => {
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
     };
 
-    /** Where to go after an investment. Shares have no vote until they are delegated. */
+    /** The links to show after an investment. Shares have no vote until they are delegated. */
     const nextLinks = () => [
       ...FOR_INVESTORS.includes(job.kind) ? [['See my portfolio', `/portfolio/${owner}`]] : [],
       ...job.form?.hasAttribute('data-has-vote') ? [['Give my shares a vote', () => start(place, { kind: 'delegate', clusters: job.clusters })]] : [],
     ];
 
-    /** Shows what became of a step from before a reload. Later steps are not sent unasked. */
+    /** Shows the outcome of a step that was sent before a reload. Later steps are not sent unasked. */
     const resume = async ({ step, hash, watch }) => {
       say('sent', `This was under way when the page was left. Do not repeat it: the page is looking for it.\n${step.action}`, hash === NO_HASH && !watch.batchId ? [dismissal('I did not sign it')] : [...named(hash), dismissal('Stop watching')]);
       const outcome = await follow(step, hash, watch);
