@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from rackstream.chain.contract_accounts import delegate_of
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import InsufficientFunds, Platform
@@ -86,14 +87,12 @@ async def _holders(run: Run, config: Config) -> rollout.RoleHolders:
         providers.append(ensure_key(config.keys, "admissions"))
     if config.stablecoin:
         own = {run.address, *map(accounts.address_in, config.keys.glob("*.json"))}
-        accounts_named = set(named.values())
-        is_alone = len(accounts_named) == 1 and not await run.platform.client.code_at(
-            named["admin"]
-        )
-        if is_alone or own & accounts_named:
+        client, admin, holders = run.platform.client, named["admin"], set(named.values())
+        is_contract = await client.code_at(admin) and not await delegate_of(client, admin)
+        if own & holders or (len(holders) == 1 and not is_contract):
             raise DeploymentError(
-                "with real money, no role may go to a key of this machine, and not all to one key."
-                f" Name separate accounts or a deployed Safe under [roles] in {config.path.name}"
+                "with real money, none of the [roles] may go to a key of this machine, nor all to"
+                f" one key. Name separate accounts or a deployed Safe in {config.path.name}"
             )
     return rollout.RoleHolders(**named, kyc_providers=providers)
 

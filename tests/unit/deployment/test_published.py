@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -82,6 +83,16 @@ def test_verified_folder__code_of_no_release__refused(record, site, url):
     text = (site / "record.json").read_text()
     (site / "record.json").write_text(text.replace(source, "0x" + "11" * 32))
     with pytest.raises(RecordMismatch, match="Waterfall: source is"):
+        folder_of_records(url)
+
+
+def test_verified_folder__other_contract_with_a_genuine_transaction__refused(record, site, url):
+    document = json.loads((site / "record.json").read_text())
+    market, other = (document["contracts"][name] for name in ("ShareMarket", "Leases"))
+    market.update(address=other["address"], codeHash=other["codeHash"])
+    (site / "record.json").write_text(json.dumps(document))
+
+    with pytest.raises(RecordMismatch, match="ShareMarket: transaction is"):
         folder_of_records(url)
 
 

@@ -16,8 +16,7 @@ from rackstream.chain import deployments
 from rackstream.chain.contract_releases import UNRELEASED, Release
 from rackstream.chain.deployments import ContractRecord, share_key
 from rackstream.chain.record import recording
-from rackstream.chain.record.recording import created_address
-from rackstream.chain.record.verification import OtherLocalChain, RecordMismatch
+from rackstream.chain.record.verification import OtherLocalChain, RecordMismatch, created_address
 from rackstream.deployment.artifacts import current
 from rackstream.errors import (
     ChainUnavailable,

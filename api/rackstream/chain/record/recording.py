@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-import rlp  # type: ignore[import-untyped]
-
 from rackstream.chain import contract_releases, deployments
 from rackstream.chain.abi import decode, type_of
 from rackstream.chain.client import ChainClient
@@ -24,9 +22,7 @@ from rackstream.chain.deployments import (
     share_key,
 )
 from rackstream.chain.platform import Platform
-from rackstream.chain.record.verification import hash_of
-from rackstream.domain.signing.codec import address_bytes, to_address
-from rackstream.domain.signing.hashing import keccak256
+from rackstream.chain.record.verification import created_address, hash_of
 from rackstream.errors import ChainUnavailable, DeploymentError
 from rackstream.types import Address
 
@@ -117,11 +113,6 @@ def save(platform: Platform, deployment: Deployment) -> None:
     """Replace the platform's record. Raises ConfigurationError if it is only a copy."""
     deployments.save(platform.own_directory(), deployment)
     platform.deployment = deployment
-
-
-def created_address(deployer: Address, nonce: int) -> Address:
-    """The address of the contract that the transaction with this nonce creates."""
-    return to_address(keccak256(rlp.encode([address_bytes(deployer), nonce]))[12:])
 
 
 def _candidates(platform: Platform) -> Iterator[tuple[str, Release]]:

@@ -8,15 +8,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+import rlp  # type: ignore[import-untyped]
+
 from rackstream.chain.abi import encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import ReleasedContract
 from rackstream.chain.deployments import Argument, ContractRecord, Deployment
 from rackstream.chain.platform import Platform
-from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import DeploymentError, NodeRefused, Unavailable
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 _AT_A_TIME: Final = 4
 """Contracts that are checked at once. Public nodes limit requests."""
@@ -95,8 +97,8 @@ async def findings(platform: Platform, *, sources: bool = True) -> list[Finding]
 
     1. The code at its address has the recorded hash.
     2. With `sources`: the creation code of its release has the recorded hash.
-    3. With `sources`: the input of the transaction that created it is this creation code,
-       followed by the recorded constructor arguments.
+    3. With `sources`: the recorded transaction created this address, and its input is this
+       creation code, followed by the recorded constructor arguments.
     4. The addresses of other contracts in its constructor arguments are the recorded ones.
 
     Previews are only compared with their recorded code, because no release has their sources.
@@ -160,6 +162,11 @@ async def past_transaction(
     return next((sent for sent in transactions if sent["hash"] == tx_hash.lower()), None)
 
 
+def created_address(deployer: Address, nonce: int) -> Address:
+    """The address of the contract that the transaction with this nonce creates."""
+    return to_address(keccak256(rlp.encode([address_bytes(deployer), nonce]))[12:])
+
+
 def hash_of(code: bytes) -> str:
     """Hash code, in the hex format of deployment records."""
     return to_hex(keccak256(code))
@@ -180,6 +187,9 @@ async def _creation_findings(
     transaction = await past_transaction(client, record.tx_hash, record.block)
     if transaction is None:
         return [Finding(key, "transaction", f"not in block {record.block}", record.tx_hash)]
+    sender, nonce = parse_address(transaction["from"], "from"), int(transaction["nonce"], 16)
+    if transaction.get("to") or created_address(sender, nonce) != record.address:
+        return [Finding(key, "transaction", record.tx_hash, f"one that created {record.address}")]
     arguments = encode_arguments(released.inputs, list(_values(record, released)))
     sent = bytes.fromhex(transaction["input"].removeprefix("0x"))
     creation = sent[: len(sent) - len(arguments)]

@@ -23,6 +23,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import NoStatement
 from rackstream.features.leases.contract import Leases
 from rackstream.features.leases.reader.book import LeaseBook, LeaseReader
@@ -105,8 +106,9 @@ class LeaseTasks(TaskFinder):
                     return await self._settlement(lease, until, reporters)
                 except NoStatement as failure:
                     warnings.append(failure.message)
-            # Settling without a statement forfeits refunds, so reporters must be asked first.
-            return await self._overdue(lease) if is_old and self._reporter_urls else None
+            # Settling without a statement forfeits refunds, so a quorum must be asked first.
+            has_asked = len(self._reporter_urls) >= quorum(len(reporters))
+            return await self._overdue(lease) if is_old and has_asked else None
 
         return [task for task in await map_concurrently(task_of, leases, PARALLEL_LEASES) if task]
 

@@ -15,8 +15,7 @@ from rackstream.chain.contract_releases import Release
 from rackstream.chain.contracts import ClusterShare, Contract
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.record.recording import created_address
-from rackstream.chain.record.verification import past_transaction
+from rackstream.chain.record.verification import created_address, past_transaction
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.concurrency import map_concurrently

@@ -15,6 +15,7 @@ from rackstream.redaction import host_of
 from rackstream.tls import tls_context
 
 _TIMEOUT_SECONDS: Final = 30
+_MAX_ANSWER_BYTES: Final = 65_536
 _POLLS: Final = 90
 _POLL_SECONDS: Final = 2
 
@@ -35,8 +36,9 @@ async def apply(
 
         async def ask(step: str, **body: object) -> dict[str, Any]:
             try:
-                response = await http.post(f"{origin}/admission/{step}", json=body)
-                answer = dict(parse_object(parse_json(response.content, "answer"), "answer"))
+                async with http.stream("POST", f"{origin}/admission/{step}", json=body) as response:
+                    content = await anext(response.aiter_bytes(_MAX_ANSWER_BYTES), b"")
+                answer = dict(parse_object(parse_json(content, "answer"), "answer"))
             except (httpx.HTTPError, Malformed) as error:
                 raise PeerUnavailable(host_of(origin), reason_of(error)) from error
             if not response.is_success or answer.get("state") == "failed":

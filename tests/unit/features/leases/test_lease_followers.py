@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock, patch
 
 import httpx
 import pytest
@@ -11,6 +12,7 @@ from ape import chain
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain.client import ChainClient
+from rackstream.chain.contracts import MetricsOracle
 from rackstream.chain.platform import Platform
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.domain.signing.codec import gpu_id_of
@@ -143,6 +145,8 @@ def test_due__overdue_hours__count_as_delivered_only_after_asking(
     assert keep(["http://silent"]) == []
     travel_to_epoch(lease.from_epoch + 14 * 24 + 1)
     assert keep([]) == []
+    with patch.object(MetricsOracle, "reporters", AsyncMock(return_value=["0x"] * 4)):
+        assert keep(["http://silent"]) == []
     with restored_chain():
         assert keep() == ["settle-lease"]
     assert keep(["http://silent"]) == ["settle-overdue"]
