@@ -10,7 +10,8 @@ data:
   RACKSTREAM_AGENT_CHAIN_ID: "8453"  # <-
   RACKSTREAM_AGENT_ORACLE: "0x0000000000000000000000000000000000000000"  # <- MetricsOracle
   RACKSTREAM_AGENT_CLUSTER_ID: "1"  # <-
-  RACKSTREAM_AGENT_REPORTERS: "https://reporter-1.example,https://reporter-2.example"  # <-
+  RACKSTREAM_AGENT_PLATFORM_URL: "https://invest.example"  # <- or list the URLs in RACKSTREAM_AGENT_REPORTERS
+  RACKSTREAM_AGENT_RPC_URL: "https://rpc.example"  # <-
 ---
 # Connects a pod only to the exporter on the same node.
 apiVersion: v1
@@ -42,6 +43,21 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false  # their variables could be taken for settings
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+      initContainers:
+        - name: own-data  # Kubernetes creates the node's folder for root
+          image: registry.example/rackstream:0.5.0  # <-
+          command: ["chown", "-R", "10001:10001", "/data"]
+          securityContext:
+            runAsNonRoot: false
+            runAsUser: 0
+          volumeMounts:
+            - name: data
+              mountPath: /data
       nodeSelector:
         nvidia.com/gpu.present: "true"
       tolerations:
@@ -50,7 +66,7 @@ spec:
           effect: NoSchedule
       containers:
         - name: agent
-          image: registry.example/rackstream:0.3.0  # <-
+          image: registry.example/rackstream:0.5.0  # <- built from the Containerfile
           args: ["agent"]
           envFrom:
             - configMapRef:
@@ -93,7 +109,6 @@ spec:
             limits:
               memory: 512Mi
           securityContext:
-            runAsUser: 0  # owns the folder on the node
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
@@ -112,4 +127,4 @@ spec:
         - name: keys
           secret:
             secretName: rackstream-agent
-            defaultMode: 0400
+            defaultMode: 0440

@@ -10,7 +10,8 @@ data:
   RACKSTREAM_AGENT_CHAIN_ID: "8453"  # <-
   RACKSTREAM_AGENT_ORACLE: "0x0000000000000000000000000000000000000000"  # <- MetricsOracle
   RACKSTREAM_AGENT_CLUSTER_ID: "1"  # <-
-  RACKSTREAM_AGENT_REPORTERS: "https://reporter-1.example,https://reporter-2.example"  # <-
+  RACKSTREAM_AGENT_PLATFORM_URL: "https://invest.example"  # <- or list the URLs in RACKSTREAM_AGENT_REPORTERS
+  RACKSTREAM_AGENT_RPC_URL: "https://rpc.example"  # <-
 ---
 # A headless service: its name stands for the address of every exporter.
 apiVersion: v1
@@ -64,7 +65,7 @@ spec:
         fsGroup: 10001
       containers:
         - name: agent
-          image: registry.example/rackstream:0.3.0  # <-
+          image: registry.example/rackstream:0.5.0  # <- built from the Containerfile
           args: ["agent"]
           envFrom:
             - configMapRef:

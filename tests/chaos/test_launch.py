@@ -159,7 +159,7 @@ class Rehearsal(Launch):
         self.world.until(lambda: self.dollars(self.supplier) == 10_000, "advance", 400, 2)
         self.words["DATE"] = self.date(20)
         said = issuer.follow(self.next())
-        self.words["CONSENT"] = re.findall(r"consent approve 1 (0x\w+)", said)[0]
+        self.words["CONSENT"] = re.findall(r"call (0x\w+): waits", said)[0]
         self.trustee.follow(self.next())
         self.say("the shares are sold, and the supplier has its advance")
 
