@@ -165,7 +165,7 @@ class Rehearsal(Launch):
 
     def operate(self):
         operator, trustee, world = self.operator, self.trustee, self.world
-        said = operator.follow(self.next(), lambda: operator.edit(r"\$0\.[28]0", "$4,000"))
+        said = operator.follow(self.next(), lambda: operator.edit(r"\$0\.[28]0", "$4000"))
         assert "cluster spec schedule 1 --gpus gpus.json" in said
         assert "cluster go-live 1 --certificate" in said
         self.words["https://gateway.example"] = operator.public_url
