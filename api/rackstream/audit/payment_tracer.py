@@ -89,7 +89,7 @@ class PaymentTracer(TraceReader):
     # -- from the receipt to income ---------------------------------------------------------------
 
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
-        """The payment's amounts that the waterfall received, by position of the IncomeReceived."""
+        """The parts of the payment that the waterfall received, by IncomeReceived event."""
         receipt, root = trace.proven.receipt, trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
@@ -264,7 +264,7 @@ class PaymentTracer(TraceReader):
     async def _split(
         self, trace: TraceBuilder, incomes: dict[LogPosition, Fraction]
     ) -> dict[bytes, list[Fraction]]:
-        """The payment's part of each funding of the stream, in order, by transaction."""
+        """The payment's share of each transaction that funded the stream, in order."""
         cluster_id, to = trace.proven.receipt.cluster_id, trace.to.number
         waterfall = WaterfallAttribution()
         tranches: dict[Address, int] = {}

@@ -146,7 +146,7 @@ class X402PaymentTracer(TraceReader):
         tx_receipt: Receipt,
         value: Fraction,
     ) -> Spent:
-        """The used part, which becomes income. The rest is credited to the payer's balance."""
+        """Split a payment into the used part, which becomes income, and the payer's credit."""
         root, proven = Digest(usage.fields["receiptsRoot"]), trace.proven
         if proven.root not in (None, root):
             raise Incoherent(

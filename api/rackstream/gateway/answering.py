@@ -67,7 +67,7 @@ _KEEP_ALIVE: Final = b": keep-alive\n\n"
 
 
 async def answer(request: Request, gateway: Gateway, endpoint: Endpoint) -> Response:
-    """Answer the request. Raises the errors of parsing, of its payment and of serving it."""
+    """Answer a request. Raises an error if parsing, payment or serving fails."""
     started = time.perf_counter()
     body = await read_body(request, MAX_BODY_BYTES)
     body = body or question_of_directory(request.headers, endpoint, gateway.fleet.models)
@@ -152,7 +152,7 @@ async def _serve(
 
 
 async def _close(begun: asyncio.Task[WholeAnswer | StreamedAnswer]) -> None:
-    """Close a stream, or stop waiting for it."""
+    """Close a stream, or cancel the wait for it to begin."""
     if begun.cancel():
         await asyncio.wait([begun])
     if not begun.cancelled() and begun.exception() is None:

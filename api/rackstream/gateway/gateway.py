@@ -326,7 +326,7 @@ class Gateway:
         return {**waiting, "group": self.membership.run}
 
     def now(self) -> int:
-        """The current Unix time by the clock that expiries are compared with."""
+        """The current Unix time, by the clock that is used to check expiries."""
         return self._clock.now()
 
     def metrics_text(self) -> bytes:
@@ -406,7 +406,7 @@ class Gateway:
             return await PaymentTracer(Platform(self._client, self._deployment)).trace(proven)
 
     async def failures(self) -> dict[str, str]:
-        """Readiness problems, by dependency."""
+        """The problems that make the gateway not ready, by dependency."""
         if not self._is_started:
             return {"start": "not connected to the database and the node yet"}
         folder = self._settings.data_dir

@@ -36,8 +36,8 @@ from rackstream.service.web.openai_error import openai_error
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
 
 _EVENTS_A_WRITE: Final = 32
-"""Events per write, if no speed is configured: fewer writes cost less. The first event is sent
-alone."""
+"""Without a configured speed, events are written in groups of this size, which is cheaper. The
+first event is sent alone."""
 
 Endpoint = Callable[[Request], Awaitable[Response]]
 

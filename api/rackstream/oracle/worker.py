@@ -34,7 +34,7 @@ from rackstream.store.samples.commits import CommitStore
 
 
 class IngestWorker:
-    """`run` waits for a node and for the reporter's database, then follows the chain."""
+    """Accepts samples for a reporter. `run` waits for node and database, then follows the chain."""
 
     def __init__(self, settings: OracleSettings, deployment: Deployment, database_url: str) -> None:
         chain_id = deployment.chain_id

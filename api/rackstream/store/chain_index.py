@@ -325,7 +325,7 @@ class ChainIndexStore:
 
 
 async def _delete_contract(connection: AsyncConnection, row: Row[*tuple[Any, ...]]) -> None:
-    """Delete the events of a contract that the chain no longer names."""
+    """Delete the events of a contract whose registration a reorganisation has removed."""
     await connection.execute(
         text("delete from chain_events where contract = :address"), {"address": row.address}
     )

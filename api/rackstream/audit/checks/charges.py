@@ -43,8 +43,10 @@ class KeyChannel(NamedTuple):
 
 
 class KnownReceipt(NamedTuple):
-    """The fields of a verified receipt. It is compact, because an audit keeps all of them. `root`
-    is that of its collection, if the gateway has given a valid proof."""
+    """The fields of a verified receipt, stored compactly because an audit keeps all receipts.
+
+    `root` is the root of the receipt's collection, if the gateway has given a valid proof.
+    """
 
     id: bytes
     gateway: Address
@@ -103,7 +105,7 @@ class Charges:
         self._without_leaves: set[Address] = set()
         """Gateways with a batch whose leaves are missing."""
         self.counted: set[Digest] = set()
-        """Leaves of receipts that are under a root of their gateway."""
+        """The leaves of the receipts that were found under one of their gateway's roots."""
 
     def add(
         self,

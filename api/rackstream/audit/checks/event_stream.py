@@ -62,7 +62,7 @@ class EventStream:
         }
 
     async def __aiter__(self) -> AsyncIterator[TimedEvent]:
-        """Raises Unavailable or ChainError."""
+        """Yield the events in order. Raises Unavailable or ChainError."""
         if not self._known:
             return
         topics: list[bytes | Sequence[bytes] | None] = [sorted({key[1] for key in self._known})]

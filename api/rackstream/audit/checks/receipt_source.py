@@ -65,7 +65,7 @@ class ReceiptSource:
         self._batches: dict[tuple[Address, Digest], PublishedBatch] = {}
         self.receipts: dict[Digest, KnownReceipt] = {}
         self.listed_until: dict[KeyChannel, int] = {}
-        """For each key whose receipts were given completely, the Unix second of the newest."""
+        """For each key with a complete list of receipts, the Unix second of the newest receipt."""
         self.faulty: list[FaultyReceipt] = []
 
     async def close(self) -> None:

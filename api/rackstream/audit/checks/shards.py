@@ -51,7 +51,7 @@ class _Checked(NamedTuple):
 
 
 class ShardCheck:
-    """Recomputes the epochs whose rules have shards."""
+    """Recomputes epochs under the versions of the rules that use shards."""
 
     def __init__(
         self,

@@ -239,7 +239,7 @@ def _inference_table(result: DemoResult) -> Table:
 
 
 def tenths(value: int, unit: int) -> str:
-    """`value` in units of `unit`, rounded down to a tenth."""
+    """Format `value` as a multiple of `unit`, rounded down to a tenth."""
     scaled = value * 10 // unit
     return f"{scaled // 10:,}.{scaled % 10}"
 

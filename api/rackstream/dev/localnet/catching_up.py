@@ -29,7 +29,7 @@ async def catch_up(
     counted: Callable[[], int],
     say: Callable[[str], None],
 ) -> None:
-    """Replay the past hours as fast as the reporters can process them. No keeper may run.
+    """Replay the past hours as fast as the reporters can process them. The keeper must be off.
 
     Only the first lender lends, so that users can lend the rest.
     """

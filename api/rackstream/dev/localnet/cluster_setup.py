@@ -37,7 +37,7 @@ PRICE = Price(30 * USD, 60 * USD)
 when the trace of requests was recorded."""
 
 MARKET_PRICE = Price(1 * USD, 5 * USD)
-"""The price on `rackstream up`: that of a small model today."""
+"""The token price on `rackstream up`, typical of a small model today."""
 
 
 @dataclass(frozen=True)

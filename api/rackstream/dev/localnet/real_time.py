@@ -68,7 +68,7 @@ class LeasePayments:
         return self._counted
 
     async def resume(self) -> None:
-        """Continue after the payments of an earlier run."""
+        """Load the payments of an earlier run, to continue after them."""
         for customers in self._customers:
             await customers.resume()
         self._counted = max(self._counted, min(reading.epoch for reading in await self._readings()))

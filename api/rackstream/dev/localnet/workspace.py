@@ -17,7 +17,7 @@ from rackstream.kit.processes import ProcessFailure, signals_deferred
 
 @dataclass(frozen=True)
 class Workspace:
-    """`output` contains the results, and the folders of the processes in it."""
+    """The folder `output`, with a command's results, logs and process state."""
 
     output: Path
 

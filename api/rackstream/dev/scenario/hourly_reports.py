@@ -48,7 +48,7 @@ def _relay(oracle: str) -> bytes:
 
 @dataclass(frozen=True)
 class HourlyReports:
-    """The reports of one cluster, by a set with a single reporter."""
+    """Signs one cluster's reports, as the only reporter in the set."""
 
     domain: Eip712Domain
     reporter: Signer

@@ -57,7 +57,7 @@ def print_summary(
 
 
 def ratio(bps: int) -> str:
-    """1/10,000 as a number with two decimals, rounded towards zero."""
+    """Format basis points as a ratio with two decimals, rounded towards zero."""
     whole, part = divmod(abs(bps) // 100, 100)
     return f"{'-' if bps < 0 else ''}{whole}.{part:02d}"
 

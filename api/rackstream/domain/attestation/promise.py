@@ -61,10 +61,9 @@ def required_family(gpu_model: str, schedule: RuleSchedule, epoch: Epoch) -> str
 
 
 def level_of(gpu_model: str, schedule: RuleSchedule, reported: Epoch | None) -> Level:
-    """A cluster's level.
+    """A cluster's level of assurance.
 
-    Args:
-        reported: The epoch of its newest report; None if it has none with this `gpu_model`.
+    `reported` is the epoch of its newest report with this `gpu_model`; None if there is none.
     """
     if split_name(gpu_model).family is None:
         return Level.DECLARED

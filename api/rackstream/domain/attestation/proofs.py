@@ -116,7 +116,7 @@ class Proof:
         return replace(self, signature=signer.sign(self.digest(domain)))
 
     def verify(self, domain: Eip712Domain) -> Digest:
-        """The proof's id. Raises BadSignature unless its agent signed it."""
+        """Check the agent's signature, and return the proof's id. Raises BadSignature."""
         digest = self.digest(domain)
         require_signer(digest, self.signature, self.agent)
         return digest

@@ -32,7 +32,7 @@ class PackedVoucher:
 
 
 class CollectedPart(NamedTuple):
-    """The amounts requested and collected from a voucher for one work, in 10⁻⁶ dollars."""
+    """The amounts requested and collected from a voucher for one `Work`, in 10⁻⁶ dollars."""
 
     payer: Address
     key: Address

@@ -56,7 +56,7 @@ class DebtService:
         return max(self.instalments(), key=lambda due: due.amount_usd6)
 
     def burden_up(self, now: int) -> int:
-        """The income that a period needs: the next instalment, or the mean of all that are left."""
+        """The next instalment, or the mean of the remaining ones if that is higher."""
         left = [part.amount_usd6 for part in self.instalments() if part.due_at > now]
         return max(left[0], -(-sum(left) // len(left))) if left else 0
 

@@ -41,7 +41,7 @@ class DividedMoney:
     remainder: int = 0
 
     def add(self, scaled: int) -> None:
-        """Divide an amount of 2⁻⁷² × 10⁻⁶ dollars."""
+        """Divide an amount, in 2⁻⁷² × 10⁻⁶ dollars, among the units."""
         more, self.remainder = divmod(scaled + self.remainder, self.units)
         self.index += more
 
@@ -168,11 +168,11 @@ class LifeModel:
 
     @property
     def operator_earned(self) -> int:
-        """The total that the operator can withdraw: its money for reported hours, rounded down."""
+        """The total that the operator can withdraw for reported hours, rounded down."""
         return min(self.operator, self._reported_cost() // COST_SCALE)
 
     def operator_due(self, now: int) -> int:
-        """Cost of the reported hours, and the most that the time since can cost, rounded up."""
+        """The cost of the reported hours, plus the maximum cost of the time since, rounded up."""
         seconds = self.hours * HOUR
         most = self.terms.gpu_count * self.terms.gpu_max_power_watts
         final = self._reported_cost()
@@ -199,7 +199,7 @@ class LifeModel:
         self.received += amount
 
     def distribute(self, now: int) -> None:
-        """Raise each level to its due, by seniority; the rest is the holders'."""
+        """Pay each level its due, by seniority. The holders get the rest."""
         has_ended = self.last_hour is not None and self.hours >= self.last_hour
         if has_ended:
             self.reserve = 0

@@ -1,7 +1,8 @@
-"""A cluster's income of the last 30 days by payer, set against the work of its GPUs.
+"""A cluster's income of the last 30 days by payer, compared with the work of its GPUs.
 
-A payment is related if its payer was declared so, or if an officer of the cluster buys inference or
-a lease. What an officer pays in directly is income from outside: it counts, but is shown apart.
+A payment is related if its payer is a declared related party, or if an officer of the cluster buys
+inference or a lease. An officer's direct payments are outside income: they count, but are shown
+separately.
 """
 
 from __future__ import annotations
@@ -151,7 +152,7 @@ def income_sources(
 def unrelated_payments(
     payments: Sequence[Payment], relations: Sequence[Relation], officers: Collection[Address]
 ) -> list[Payment]:
-    """The payments that count as income: lines of statements, and those of unrelated payers."""
+    """The payments that count as income: statement lines, and payments by unrelated payers."""
 
     def is_related(payment: Payment) -> bool:
         is_own = payment.payer in officers and payment.source is not Source.OUTSIDE

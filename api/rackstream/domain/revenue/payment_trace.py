@@ -33,7 +33,7 @@ class ProvenReceipt:
     proof: Sequence[Digest]
 
     def verify(self, domain: Eip712Domain) -> None:
-        """Raises BadSignature for a wrong signature, Incoherent for an invalid Merkle proof."""
+        """Check the signature and the Merkle proof. Raises BadSignature or Incoherent."""
         message = self.receipt.message(domain)
         require_signer(message.digest, self.signature, self.receipt.gateway)
         if self.root is not None and not verify_proof(self.root, message.struct_hash, self.proof):
@@ -184,7 +184,7 @@ EVENTS: Final[Mapping[Event, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An event moved `amount` of the payment, together with others' money: `of_usd6` in total."""
+    """An event that moved `amount` of the payment, out of `of_usd6` that it moved in total."""
 
     event: Event
     block: int

@@ -132,7 +132,7 @@ def _hour(
     payments: Sequence[Payment],
     related: Mapping[Address | None, Sequence[Relation]],
 ) -> AuditedHour:
-    """`related` has the relations by their account."""
+    """Audit one hour. `related` maps each account to its relations."""
 
     def total(of: Iterable[Payment]) -> int:
         return sum(payment.amount_usd6 for payment in of)

@@ -130,7 +130,7 @@ class ShareReplay:
         self._changing(owner).income.change(index, -change)
 
     def _recover(self, lost: Address, replacement: Address, now: int) -> None:
-        """Move the income of a lost wallet. Its shares and assignments have events of their own."""
+        """Move a lost wallet's income. Separate events move its shares and assignments."""
         index = self.stream.at(now)
         own = self._changing(lost)
         for key in [key for key in self.accounts if key.owner == lost and key.payee]:

@@ -31,7 +31,7 @@ class Earner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Funding:
-    """`amount`, in 10⁻⁶ dollars, streams from `at` to `ends_at`, in stream time."""
+    """An amount in 10⁻⁶ dollars that streams from `at` to `ends_at`, in stream time."""
 
     at: int
     amount: Fraction

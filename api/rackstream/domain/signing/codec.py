@@ -22,7 +22,7 @@ _CASE_BIT = bytes.maketrans(b"0123456789abcdef", bytes(8) + b"\x20" * 8)
 
 
 def to_hex(data: bytes) -> str:
-    """`data` as 0x and lower-case hex digits."""
+    """Encode bytes as 0x and lower-case hex digits."""
     return "0x" + data.hex()
 
 
@@ -55,7 +55,7 @@ def reference_of(text: str) -> bytes:
 
 
 def gpu_id_of(uuid: str) -> GpuId:
-    """A GPU's id: keccak256 of its UUID as UTF-8 (in a recorded trace, of its container hash)."""
+    """A GPU's id: keccak256 of its UUID in UTF-8. Recorded traces use the container's hash."""
     return GpuId(keccak256(uuid.encode()))
 
 
@@ -102,7 +102,7 @@ def address_bytes(address: Address) -> bytes:
 
 
 def json_integer(value: int) -> int | str:
-    """`value` for JSON: a number up to 2^53 − 1, a string above."""
+    """Encode an integer for JSON: as a number up to 2^53 − 1, as a string above."""
     return value if -JSON_SAFE_INTEGER <= value <= JSON_SAFE_INTEGER else str(value)
 
 

@@ -269,5 +269,5 @@ def floor_totals(measured: Measured, max_watts: int) -> Totals:
 
 
 def floor_figures(cluster_id: ClusterId, measured: Measured, max_watts: int) -> ClusterFigures:
-    """`floor_totals` as the figures of a report. Raises OutOfRange."""
+    """Round the sums down to the figures of a report. Raises OutOfRange."""
     return ClusterFigures(cluster_id, *floor_totals(measured, max_watts))

@@ -69,7 +69,7 @@ class GpuRecord:
     gpu_id: GpuId = field(init=False)
 
     def __post_init__(self) -> None:
-        """Raises Malformed, OutOfRange or Incoherent."""
+        """Validate the fields. Raises Malformed, OutOfRange or Incoherent."""
         # Printable text excludes lone surrogates (invalid in UTF-8) and NUL (in PostgreSQL).
         if not 0 < len(self.uuid) <= _UUID_MAX_CHARS or not self.uuid.isprintable():
             raise Malformed("uuid", self.uuid, f"1 to {_UUID_MAX_CHARS} printable characters")

@@ -83,5 +83,5 @@ def shard_roots(gpus: Roster, counted: Sequence[Sample]) -> dict[int, Digest]:
 
 
 def cluster_root(roots: Iterable[Digest]) -> Digest:
-    """The sample root of a report, from its shards' roots. A shard without samples has zero."""
+    """Compute a report's sample root from its shards' roots. An empty shard's root is zero."""
     return merkle_root(root for root in roots if root != ZERO_DIGEST)

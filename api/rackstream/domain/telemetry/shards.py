@@ -76,7 +76,7 @@ class ClosedShard:
 
 
 def total(sums: Iterable[Measured]) -> Measured:
-    """The sums of adjacent windows, or of different GPUs, added up."""
+    """Add up the sums of adjacent windows, or of different GPUs."""
     return Measured(*map(sum, zip(Measured(0, 0, 0, 0, 0), *sums, strict=True)))
 
 

@@ -58,7 +58,7 @@ async def receipts_reader(
 
 
 def _own_signature(token: ReceiptsToken) -> bytes:
-    """A smart wallet's signature without the wrapping of ERC-6492."""
+    """Extract a smart wallet's signature from its ERC-6492 wrapper."""
     try:
         return unwrapped(token.signature)
     except Malformed as error:

@@ -183,7 +183,7 @@ class RecentAnswers:
             self._forget()
 
     def payers(self) -> list[Address]:
-        """The payers who may still send a served request again."""
+        """The payers who may still repeat a request that was served."""
         oldest = self._now() - _SERVED_SECONDS
         return [payer for payer, served_at in self._payers.items() if served_at >= oldest]
 

@@ -1,1 +1,1 @@
-"""Several processes that serve one account."""
+"""Runs one gateway as several processes that share an account."""

@@ -74,7 +74,7 @@ class Balance:
         return chosen
 
     def to_claim(self, process: int) -> set[int]:
-        """The free partitions that go to a process."""
+        """Choose the free partitions that a process should claim."""
         work, chosen = dict(self._work), set[int]()
         for number in self._heaviest_first(self._free):
             _, least = min((weight, process) for process, weight in work.items())

@@ -81,7 +81,7 @@ class Forwarding:
         return hmac.compare_digest(secret, self._membership.peers.secret)
 
     async def _serve(self, partition: int, scope: Scope, receive: Receive, send: Send) -> bool:
-        """Returns False if this process is not the owner."""
+        """Serve a request here. Returns False if this process is not the owner."""
         if partition not in self._membership.owned:
             return False
         self._membership.requests[partition] += 1
@@ -114,7 +114,7 @@ class Forwarding:
     async def _forward_to_owner(
         self, partition: int, scope: Scope, body: bytes, send: Send
     ) -> bool:
-        """Returns False if this process has become the owner. Raises Busy."""
+        """Forward a request. Returns False if this process became the owner. Raises Busy."""
         clock = asyncio.get_running_loop()
         deadline = clock.time() + OWNER_SECONDS
         while partition not in self._membership.owned:

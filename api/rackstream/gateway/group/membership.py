@@ -73,7 +73,7 @@ class Membership:
         self._is_leading = asyncio.Event()
 
     def owner_of(self, partition: int) -> Peer | None:
-        """The other process that owned the partition a moment ago."""
+        """The other process that owns the partition, as of the last step."""
         return self._owners.get(partition)
 
     async def join(self) -> None:

@@ -80,11 +80,11 @@ class AnswerLength(NamedTuple):
     def max_tokens(
         self, request: InferenceRequest, tokens: int, context_tokens: int | None
     ) -> int | None:
-        """The limit to send to the server for answers of at most `tokens`; None if the context ends
-        them before. Without a limit, servers end plain completions after 16 tokens.
+        """The token limit to send to the server; None if the context is the tighter limit.
 
-        `context_tokens` is given for servers that end an answer with the context, and reject a
-        limit that does not fit into it beside the prompt.
+        Without a limit, servers end plain completions after 16 tokens. `context_tokens` is given
+        for servers that stop at the end of the context, and reject a limit that does not fit beside
+        the prompt.
         """
         if context_tokens is None:
             return tokens

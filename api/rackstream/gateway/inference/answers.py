@@ -187,9 +187,8 @@ def context_error(reason: str, details: Mapping[str, Any] | None = None) -> Requ
 
 
 def suspected_error(status: int, body: bytes) -> RequestError | None:
-    """Return the error for the customer in case a status 500 turns out to be the request's fault.
-    None if the server gives no reason.
-    """
+    """The error to show the customer if a status 500 proves to be the request's fault. None if the
+    server gives no reason."""
     try:
         message, _ = _message(from_json(body))
     except ValueError:

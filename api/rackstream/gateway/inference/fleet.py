@@ -118,7 +118,7 @@ class LowestLoad:
         self._loads: deque[tuple[float, int]] = deque()
 
     def update(self, now: float, load_bps: int) -> int:
-        """Add the present load, and return the lowest."""
+        """Record the current load, and return the lowest recent load."""
         loads = self._loads
         while loads and loads[-1][1] >= load_bps:
             loads.pop()

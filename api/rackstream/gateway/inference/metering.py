@@ -67,7 +67,7 @@ class Prompt(NamedTuple):
         return self.min_tokens(count) + self.max_added(count)
 
     def max_added(self, count: CountTokens) -> int:
-        """The most that a server adds to the tokens of the texts."""
+        """An upper bound on the tokens that a server adds to those of the texts."""
         return self._template + sum(map(count, self.context))
 
     @property
@@ -82,7 +82,7 @@ class Prompt(NamedTuple):
 
 
 class _Choice:
-    """One of the answers to a request: what has arrived of it, and its reported tokens."""
+    """One answer to a request: the output received so far, and its reported tokens."""
 
     __slots__ = (
         "bytes", "calls", "chars", "count", "counted", "finish_reason", "has_reasoning", "pieces",

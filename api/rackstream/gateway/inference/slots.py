@@ -18,7 +18,7 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Waiter:
-    """`slot` gets the server, or None if the request has lost its place."""
+    """A queued request. `slot` resolves to a server, or to None if the request is dropped."""
 
     servers: Sequence[Upstream]
     slot: asyncio.Future[Upstream | None]

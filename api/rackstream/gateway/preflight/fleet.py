@@ -180,7 +180,7 @@ async def servers(fleet: Fleet, http: httpx.AsyncClient) -> AsyncIterator[Findin
 async def _server(
     http: httpx.AsyncClient, served_models: Sequence[ServedModel]
 ) -> tuple[list[Finding], list[str]]:
-    """The findings about a server, and the customers' names of the models that it has."""
+    """Check a server. Returns the findings, and the public names of the models that it has."""
     upstream = served_models[0].upstream
     subject, host, ask = "server", upstream.host, asker(http, upstream.url, upstream.headers)
     try:

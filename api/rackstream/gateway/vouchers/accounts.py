@@ -252,7 +252,7 @@ class Accounts:
             channel.forget_used()
 
     def forget_others(self) -> None:
-        """Forget the payers that this process no longer owns. They have nothing in progress."""
+        """Drop the payers that this process no longer owns. They have no work in progress."""
         self._payers = {payer: cached for payer, cached in self._payers.items() if self.owns(payer)}
         self._channels = {
             at: cached for at, cached in self._channels.items() if at[0] in self._payers

@@ -284,7 +284,7 @@ class Collector:
         return batch
 
     def _owing(self, dues: Iterable[Due]) -> dict[tuple[Address, Address], list[Due]]:
-        """The channels whose debts are worth a voucher, without those that could not pay."""
+        """The channels that owe enough for a voucher, except those that recently could not pay."""
         delayed = self._delayed()
         owing: dict[tuple[Address, Address], list[Due]] = {}
         for due in dues:
@@ -338,7 +338,7 @@ class Collector:
     async def _payable(
         self, owing: Mapping[tuple[Address, Address], Sequence[Due]]
     ) -> dict[tuple[Address, Address], Bill]:
-        """The channels that can pay something, in their order, with what each can pay."""
+        """The channels that can pay anything, in order, each with its bill."""
         candidates = without_collisions(owing)
         found: dict[tuple[Address, Address], Bill] = {}
         works: set[Work] = set()

@@ -432,6 +432,6 @@ class Hold:
         return self._charged
 
     def release(self) -> None:
-        """Free what was not charged."""
+        """Release the part of the hold that was not charged."""
         self._set_aside(self._charged - self._max_usd6)
         self._max_usd6 = self._charged

@@ -268,9 +268,8 @@ class BatchSettler:
         return await self.client.block(max(newest.number - depth, 0)) if depth else newest
 
     async def _mined(self, batch: Batch) -> Receipt | None:
-        """The batch's effective transaction: if several were mined, the others found nothing to
-        settle.
-        """
+        """The transaction that settled the batch. If several were mined, the others had no
+        effect."""
         idle = None
         for transaction in await self.transactions.of(batch.purpose):
             mined = await self.client.receipt(transaction.hash)

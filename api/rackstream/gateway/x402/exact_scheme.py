@@ -442,7 +442,7 @@ class ExactScheme:
         return await self.batch_settler.outcome(authorization, seconds)
 
     def response_for(self, known: AcceptedPayment) -> PaymentResponse:
-        """The state of a payment as the payer gets it. In x402, a pending payment has a hash."""
+        """A payment's state for the payer. x402 requires a hash for pending payments."""
         waiting = _NOT_SENT if known.tx_hash is None else PENDING
         reason = known.reason if known.state is PaymentState.FAILED else waiting
         return PaymentResponse(

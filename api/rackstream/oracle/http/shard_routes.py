@@ -70,9 +70,8 @@ async def get_batch_roots(
 async def get_shard_batches(
     request: Request, epoch: EpochPath, cluster_id: ClusterIdPath, shard: ShardPath, root: HashPath
 ) -> Response:
-    """The batches are as their agents signed them, one a line. With the cluster's manifest, they
-    are all that is needed to recompute the shard.
-    """
+    """Returns the signed batches, one per line. They and the cluster's manifest are enough to
+    recompute the shard."""
     selection = Selection(await _batch_roots(request, epoch, cluster_id, shard, root))
     closer = reporter_of(request).shard_closer
     lines = await closer.batch_lines(ClusterId(cluster_id), Epoch(epoch), shard, selection)

@@ -68,8 +68,7 @@ class Runner(Protocol):
 
 
 class Need(NamedTuple):
-    """Whether this reporter takes a cluster's proofs of an hour, and the time over which agents
-    should spread them."""
+    """Whether a cluster must send proofs for an hour, and the time over which to spread them."""
 
     is_needed: bool
     spread_ms: int
@@ -113,9 +112,8 @@ class ProofIntake:
             return self._challenges[epoch]
 
     async def need(self, cluster_id: ClusterId, epoch: Epoch) -> Need:
-        """Return the cluster's need for proofs in an epoch that has begun. Raises UnknownCluster or
-        Unavailable.
-        """
+        """Whether a cluster needs proofs in an epoch that has begun. Raises UnknownCluster or
+        Unavailable."""
         family = await self._family(cluster_id, epoch)
         gpus = (await self.watch.spec(cluster_id, epoch)).gpu_count
         is_needed = family is not None and epoch >= self._open_from(cluster_id)

@@ -112,7 +112,7 @@ class ReportQueries:
         )
 
     async def cluster(self, cluster_id: ClusterId) -> ClusterDetail:
-        """One cluster. Raises UnknownCluster or Unavailable."""
+        """Read a cluster's details. Raises UnknownCluster or Unavailable."""
         overview = await self._overview(cluster_id, await self.reports.last_counted())
         oracle = self.watch.oracle
         reading = await self.watch.once_per_block(

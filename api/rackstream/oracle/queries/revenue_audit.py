@@ -23,7 +23,7 @@ MAX_PAYMENTS: Final = 5_000
 """The maximum collections, settlements and other payments in the requested hours."""
 
 MAX_RELATIONS: Final = 50_000
-"""The maximum events about related parties. Anybody may declare any number of own accounts."""
+"""The maximum events about related parties. Anybody can create any number of them."""
 
 MAX_SECONDS: Final = 30.0
 """The time limit of a query, since outsiders control how many events there are to read."""

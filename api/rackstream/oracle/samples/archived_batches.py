@@ -67,7 +67,7 @@ class ArchivedBatches(BatchStore):
         return found
 
     async def is_removed(self, cluster_id: ClusterId, epoch: Epoch) -> bool:
-        """Whether batches of this epoch with shards have left the database."""
+        """Whether the batches of this sharded epoch were archived or deleted."""
         files = await self._history.archived(cluster_id, [epoch])
         return bool(files) or epoch < (await self._history.of(cluster_id)).deleted_until
 

@@ -51,7 +51,7 @@ class Evidence(Protocol):
         """
 
     async def batch_ids(self, epoch: Epoch, part: ClusterProposal) -> Sequence[Digest] | None:
-        """The ids of the batches behind a part; None for a cluster whose batches are folded."""
+        """The ids of a cluster's batches in a proposal; None if the batches are folded."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
         """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""

@@ -134,7 +134,7 @@ class BatchStore:
         return {row[0]: row[1] for row in rows}
 
     async def missing(self, ids: Collection[Digest]) -> list[Digest]:
-        """The ids that no row has."""
+        """The ids, among these, for which no row exists."""
         rows = await self._fetch("select id from batches where id = any(%(ids)b)", ids=list(ids))
         known = {row[0] for row in rows}
         return [batch_id for batch_id in ids if batch_id not in known]

@@ -67,7 +67,7 @@ _DELETE: Final = (
 
 
 class History(NamedTuple):
-    """A cluster's first epoch that is not archived, and its first that is not deleted."""
+    """A cluster's first epoch that is not archived, and its first epoch that is not deleted."""
 
     archived_until: int = 0
     deleted_until: int = 0

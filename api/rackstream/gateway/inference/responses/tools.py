@@ -81,7 +81,7 @@ class Tools:
         self._functions[name] = {key: value for key, value in function.items() if value is not None}
 
     def for_chat(self, given: object) -> Fields:
-        """The chat completion's `tools` and `tool_choice` for this `tool_choice`."""
+        """Convert the tools and the given `tool_choice` to the fields of a chat completion."""
         choice, names = given, list(self._functions)
         kind = given.get("type") if isinstance(given, dict) else None
         if isinstance(given, dict) and kind in _CALLABLE:
