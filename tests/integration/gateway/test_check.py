@@ -204,7 +204,7 @@ def test_balance__some_days__reports_them_and_the_cost_of_a_day(plan, shop, days
 
 
 def test_gas__coin_is_worth_something__reports_least_amounts(plan, shop):
-    assert "is not compared" in told(plan, GOOD, "gas")
+    assert "cost is ignored" in told(plan, GOOD, "gas")
     port = shop.anvil.port
     newest = rpc(port, "eth_getBlockByNumber", "latest", False)
     wei = int(newest["baseFeePerGas"], 16) + int(rpc(port, "eth_maxPriorityFeePerGas"), 16)
