@@ -69,7 +69,7 @@ MAY_IMPORT = {
     "features": {"kit", "audit", "index", "service", "chain", "tables", "keys", *DOMAIN},
     "access": {"features", "chain", *DOMAIN},
     "agent": {"service", "recordings", "tables", "chain", *DOMAIN},
-    "client": {"chain", *DOMAIN},
+    "client": {"chain", "keys", *DOMAIN},
     "mcp": {"client", *DOMAIN},
     "statement": {"features", "chain", *DOMAIN},
     "ngram": {"service", "recordings", *DOMAIN},

@@ -200,8 +200,9 @@ class Rehearsal(Launch):
         for _ in range(2):
             self.pass_hour()
         block = self.next()
+        said = self.alice.follow(block) + self.bob.follow(block[:1])
+        assert "Everything" in said
         for investor in (self.alice, self.bob):
-            said = investor.follow(block if investor is self.alice else block[:1])
             assert self.view("TestUsd", "balanceOf(address)", int(investor.account, 16)) > 0, said
         self.say("the strangers have income, and the audit agrees")
 

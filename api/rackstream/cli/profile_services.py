@@ -16,9 +16,9 @@ from rackstream.kit.cli.accounts import find_signer
 from rackstream.kit.cli.connection import choose_connection, record_folder
 
 
-def apply_profile(service: str, arguments: list[str]) -> list[str]:
+def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
     """Set the service's variables from `--profile`, or from the profile in use unless variables
-    name a chain. Returns the arguments for the service itself. Raises ConfigurationError."""
+    name a chain. Returns the service's arguments, and the keywords for its `main`."""
     parser = ArgumentParser(prog=f"rackstream {service}", add_help=False, allow_abbrev=False)
     parser.add_argument("--profile")
     if service == "statement":
@@ -26,6 +26,7 @@ def apply_profile(service: str, arguments: list[str]) -> list[str]:
     given, rest = parser.parse_known_args(arguments)
     prefix, account = f"RACKSTREAM_{service.upper()}_", getattr(given, "account", None)
     names = [start + end for start in (prefix, "RACKSTREAM_") for end in ("CHAIN_ID", "RPC_URL")]
+    keywords = {}
     has_chain = any(map(os.environ.get, names)) or profiles.load().current is None
     if given.profile or not (has_chain or {"-h", "--help"} & set(rest)):
         connection = choose_connection(
@@ -44,11 +45,11 @@ def apply_profile(service: str, arguments: list[str]) -> list[str]:
         has_key = any(os.environ.get(prefix + name) for name in ("KEY", "KEYSTORE", "API_KEY"))
         needs_key = service == "client" and not has_key and isinstance(account, str)
         if needs_key and isinstance(signer := find_signer(str(account)), KeySigner):
-            os.environ[f"{prefix}KEY"] = signer.key.hex()
+            keywords["profile_key"] = signer.key
     has_holder = any(word.startswith("--ho") for word in rest)
     if service == "statement" and isinstance(account, str) and not has_holder:
         rest += ["--holder", find_signer(account).address]
-    return rest
+    return rest, keywords
 
 
 def _warn(text: str) -> None:

@@ -125,7 +125,7 @@ _PACKAGES: Final[Mapping[str | None, Sequence[str]]] = {
 class _Program(click.Command):
     """A service, which parses its arguments itself."""
 
-    def __init__(self, name: str, run: Callable[[], int | str | None]) -> None:
+    def __init__(self, name: str, run: Callable[..., int | str | None]) -> None:
         super().__init__(name)
         self._run = run
 
@@ -137,18 +137,19 @@ class _Program(click.Command):
         from rackstream.kit.cli.failures import reported
 
         arguments, file = ctx.args, Path("rackstream.toml")
+        keywords: dict[str, bytes] = {}
         uses_chain = arguments[:1] in (["deposit"], ["session"]) or arguments == ["balance"]
         if self.name in ("statement", "audit") or (self.name == "client" and uses_chain):
             from rackstream.cli.profile_services import apply_profile
 
             with reported():
-                arguments = apply_profile(str(self.name), arguments)
+                arguments, keywords = apply_profile(str(self.name), arguments)
         elif arguments == ["check"] and file.exists() and find_spec("fastapi"):
             with reported():
                 import_module("rackstream.hosting.environment").adopt_environment(ctx, file.parent)
                 import_module("rackstream.hosting.programs").adopt_settings(file, self.name)
         sys.argv = [ctx.command_path, *arguments]
-        sys.exit(self._run())
+        sys.exit(self._run(**keywords))
 
 
 class _Root(Group):
@@ -165,7 +166,7 @@ class _Root(Group):
             return _Program(cmd_name, lambda: _refuse(f"{message}: {_remedy(missing[0], entry)}"))
         module, _, name = f"rackstream.{entry.target}".partition(":")
         if name == "main":
-            return _Program(cmd_name, lambda: import_module(module).main())
+            return _Program(cmd_name, lambda **keywords: import_module(module).main(**keywords))
         command: click.Command = getattr(import_module(module), name)
         return command
 

@@ -38,6 +38,7 @@ from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, Conflict, Malformed, RackstreamError
 from rackstream.formatting import SECONDS_A_DAY, counted, exact_dollars, short, utc
+from rackstream.keys import refuse_well_known
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import ClientSettings, PayerSettings
@@ -45,7 +46,8 @@ from rackstream.settings import ClientSettings, PayerSettings
 _MAX_USD6: Final = 10**16 - 1
 
 
-def main() -> int:
+def main(profile_key: bytes | None = None) -> int:
+    """Run a command. `profile_key` is the unlocked key of the profile's account, if it pays."""
     redact_libraries()
     parser = _parser()
     arguments = parser.parse_args()
@@ -65,7 +67,9 @@ def main() -> int:
             return _chat(arguments, settings, terms)
         if url:
             return _list(arguments, settings, terms)
-        return asyncio.run(_run_on_chain(arguments, settings, terms))
+        signer = Signer(profile_key) if profile_key else settings.signer(settings.chain_id)
+        refuse_well_known(signer.address, settings.chain_id)
+        return asyncio.run(_run_on_chain(arguments, settings, terms, signer))
     except RackstreamError as error:
         print(f"{error.code}: {error.message}", file=sys.stderr)
         return 2 if isinstance(error, ConfigurationError) else 1
@@ -207,13 +211,13 @@ def _print_balance(balance: Balance) -> int:
 
 
 async def _run_on_chain(
-    arguments: argparse.Namespace, settings: PayerSettings, terms: Terms
+    arguments: argparse.Namespace, settings: PayerSettings, terms: Terms, signer: Signer
 ) -> int:
     """Run a command that uses the payer's own key on chain."""
     client = ChainClient(settings.rpc_url, chain_id=settings.chain_id)
     try:
         await client.connect()
-        wallet = Wallet(client, settings.signer(settings.chain_id), terms)
+        wallet = Wallet(client, signer, terms)
         if arguments.command == "session":
             await _make_session(arguments, wallet)
             return 0
