@@ -78,7 +78,7 @@ _OPTIONS: Final = (
 
 
 def deploy_options(function: Function) -> Function:
-    """The options that both spellings have."""
+    """Add the options that `platform deploy` and the legacy `deploy` command share."""
     for option in reversed(_OPTIONS):
         function = option(function)
     return function

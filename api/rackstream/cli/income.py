@@ -1,4 +1,4 @@
-"""`rackstream income`, with the claim that pays from all features."""
+"""`rackstream income`, including `claim`, which pays out money from all features."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The old name of each command, with its feature and its spelling now."""
+"""Maps each legacy command to its feature and its current name."""
 
 from __future__ import annotations
 

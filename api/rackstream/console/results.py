@@ -10,8 +10,8 @@ from rackstream.library.results import Printout, with_integers
 
 
 class Shown:
-    """A result that prints as the verb's tables. The verb has already printed them, so that scripts
-    show them too, and the console does not echo the result again."""
+    """A result that prints as the verb's tables. The verb itself prints them, so that they appear
+    in scripts too. The console therefore does not echo the result."""
 
     def keep(self, printout: Printout) -> None:
         self._printout, self._cell = printout, _cell()

@@ -64,9 +64,8 @@ class ChainIndex:
         poll_seconds: float,
         on_failure: Callable[[BaseException], None] = lambda _: None,
     ) -> None:
-        """Blocks are final `depth` blocks below the newest one. `on_failure` gets an error that
-        trying again cannot repair, such as another deployment's database.
-        """
+        """Set up the index. Blocks are final `depth` blocks below the newest one. `on_failure` is
+        called with an error that retrying cannot fix, such as another deployment's database."""
         self._database = Database(database_url)
         self._client = client
         self._load_deployment = load_deployment
@@ -84,7 +83,7 @@ class ChainIndex:
             lambda: self._indexer.position_number, lambda: self._indexer.behind_blocks
         )
         self._is_open = False
-        # Whether it helps to wait for the newest block: not while old events are being read.
+        # Whether callers should wait for the newest block. False while old events are read.
         self._is_prompt = False
         self.queries = IndexQueries(self._database, lambda: self._is_open)
 

@@ -67,7 +67,7 @@ class IndexComparison:
         self.different = dict[ComparedAccount, None]()
 
     def note(self, batch: IndexBatch) -> None:
-        """Compare the accounts that changed in this batch soon."""
+        """Queue the accounts that changed in this batch for comparison."""
         for cluster_id, key in list(batch.accounts)[-_RECENT:]:
             account = ComparedAccount(cluster_id, key)
             if account not in self._recent:
@@ -141,7 +141,7 @@ class IndexComparison:
             lambda: self._recent.popleft() if self._recent else None,
             self._next_different,
         ]
-        # Every second comparison is for a random account, whatever happens elsewhere.
+        # Every second comparison takes a random account, however many others are queued.
         if self._turn % 2:
             for choose in choices if self._turn % 4 == 1 else reversed(choices):
                 if (found := choose()) is not None:

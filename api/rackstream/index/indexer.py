@@ -84,13 +84,13 @@ class ChainIndexer:
         return 0 if self.position is None else self.position.number
 
     async def find_target(self) -> int:
-        """Find the newest final block. Returns the number of the newest one of all."""
+        """Set the target to the newest final block, and return the newest mined block's number."""
         newest = await self._client.block()
         self._target = newest.number - await depth_of(self._client, self._depth)
         return newest.number
 
     async def observe(self) -> None:
-        """Update the position from the database, which another process writes."""
+        """Reload the position from the database, while another process is the writer."""
         await self.find_target()
         self.position = await self._store.position()
 
@@ -214,8 +214,10 @@ class ChainIndexer:
     async def _logs(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> tuple[list[Log], int]:
-        """Read the events of whole blocks, and return them with the last block read. A range grows
-        during quiet periods and can then hold any number of events, so reading stops at a limit."""
+        """Read the events of whole blocks, and return them with the last block read.
+
+        Reading stops at a limit, because a range that grew in a quiet period can hold many events.
+        """
         found = list[Log]()
         async for log in self._client.past_logs(
             addresses=addresses, topics=[], from_block=first, to_block=last

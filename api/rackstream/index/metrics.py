@@ -40,5 +40,4 @@ class IndexMetrics(ServiceMetrics):
         self._compared.labels("equal" if is_equal else "different").inc()
 
     def different(self, accounts: int) -> None:
-        """Record the number of accounts that differ now."""
         self._different.set(accounts)

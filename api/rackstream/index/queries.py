@@ -168,7 +168,7 @@ class IndexQueries:
 
     @asynccontextmanager
     async def together(self) -> AsyncIterator[IndexQueries]:
-        """Queries that share one transaction, and so see one state. Run them one at a time."""
+        """Queries that share one transaction, and so see the same state. Run them sequentially."""
         async with self._snapshot() as index:
             queries = copy(self)
             queries._shared = index
@@ -190,10 +190,8 @@ class IndexQueries:
             return await _position(index)
 
     async def clusters_of(self, account: Address, at_block: int = 0) -> list[ClusterId]:
-        """The clusters whose shares an address has or had.
-
-        Raises NotStarted if block `at_block` was not read yet, and shares of it may be missing.
-        """
+        """The clusters whose shares an address has or had. Raises NotStarted if the index has not
+        reached `at_block`, because the list could be incomplete."""
         self._require_open()
         position, clusters = await self._reader.clusters_of(account)
         if _complete(position).number < at_block:

@@ -93,7 +93,8 @@ def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
 
 class RecentCache(Generic[_Key, _Read]):
     """A cache for results that take long to read. After `seconds`, a result is read again in the
-    background. Visitors get the old one meanwhile, unless it is `_OLDEST` times as old."""
+    background. Meanwhile visitors get the old result, unless it is older than `_OLDEST` ×
+    `seconds`."""
 
     def __init__(self, read: Callable[[_Key], Awaitable[_Read]], seconds: float, size: int) -> None:
         self._read = read
@@ -107,7 +108,8 @@ class RecentCache(Generic[_Key, _Read]):
         age = math.inf if kept is None else asyncio.get_running_loop().time() - kept[0]
         if age >= self._seconds and key not in self._reading:
             task = self._reading[key] = asyncio.ensure_future(self._renew(key))
-            # Retrieve the error, since nobody may await this task. A waiting visitor gets it.
+            # Retrieve the error, since the task may never be awaited. Waiting visitors still get
+            # it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
         if kept is not None and age < _OLDEST * self._seconds:
             return kept[1]

@@ -34,7 +34,7 @@ Result = TypeVar("Result")
 
 STOP_SECONDS = 10.0
 WATCH_SECONDS = 0.1
-# Give up restarting after this many deaths within this time.
+# Stop restarting a service that dies this often within this time.
 MAX_DEATHS = 6
 DEATHS_WITHIN_SECONDS = 60.0
 # This range is below the ephemeral ports of Linux, macOS and Windows.
@@ -79,7 +79,7 @@ class Service(Protocol):
 def free_ports(count: int) -> list[int]:
     """Ports that are free now, and that no outgoing connection can take later.
 
-    No port is returned twice: its server may not have started yet.
+    No port is returned twice, because the first caller's server may not have started yet.
     """
     unused = [port for port in _QUIET_PORTS if port not in _given_ports]
     candidates = random.SystemRandom().sample(unused, count + 100)
@@ -123,7 +123,7 @@ def is_answering(url: str) -> bool:
 
 
 def end_with_parent() -> None:
-    """Runs in the child before its program: terminate it when the supervisor's thread ends."""
+    """Make Linux terminate this child when the supervisor's thread ends. Runs before `exec`."""
     if _LIBC is not None:
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
 
@@ -155,7 +155,7 @@ class Program:
     Attributes:
         environment: The complete environment of the process.
         is_ready: Polled after the start until it returns True.
-        ready_seconds: Time limit for that.
+        ready_seconds: The time limit for becoming ready.
     """
 
     name: str
@@ -381,8 +381,10 @@ def stopped_by_signals() -> Iterator[None]:
 
 @contextmanager
 def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[None]:
-    """Handle SIGINT, SIGTERM and SIGHUP only after the block; `on_signal` is called at once. For
-    the main thread."""
+    """Defer SIGINT, SIGTERM and SIGHUP until the block ends, but call `on_signal` at once.
+
+    Only the main thread can use this.
+    """
     received: list[int] = []
 
     def note(number: int, frame: FrameType | None) -> None:
@@ -400,7 +402,7 @@ def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[N
 
 
 def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
-    """`asyncio.run`, but the same signals cancel `main` before KeyboardInterrupt is raised.
+    """Like `asyncio.run`, but a stop signal first cancels `main`, then raises KeyboardInterrupt.
 
     An interrupt inside the loop's own code could leave a half-started thread, which would keep the
     process from ending.
@@ -418,7 +420,7 @@ def run_stopped_by_signals(main: Coroutine[None, None, Result]) -> Result:
 
 
 def service_environment(**values: str) -> dict[str, str]:
-    """A service's environment: this process's, without its Rackstream settings, and `values`."""
+    """A service's environment: this process's variables except Rackstream's, plus `values`."""
     inherited = {
         name: value for name, value in os.environ.items() if not name.startswith("RACKSTREAM_")
     }

@@ -1,6 +1,6 @@
-"""Sorts a plan's terms for the person who signs it. Pages, commands and the console show the same.
+"""Sorts a plan's terms for the person who signs it, alike for pages, commands and the console.
 
-A term's first word says what it is. "Warning" is a grave risk, "Caution" an ordinary one, and
+A term's first word gives its kind. "Warning" is a grave risk, "Caution" an ordinary risk, and
 "Protected" a check that the cluster passes. A promise that a cluster lacks is a grave risk too.
 """
 

@@ -34,8 +34,10 @@ class Task:
     """A step that is due."""
 
     purpose: str
-    """The task's identity: equal for every attempt, and new once the task is due again. It has at
-    most 96 characters. The part before the first `/` names the task in metrics."""
+    """The task's id. Retries keep it, and a task that becomes due again gets a new id.
+
+    It has at most 96 characters. The part before the first `/` names the task in metrics.
+    """
 
     step: Step
 

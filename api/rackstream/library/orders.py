@@ -43,7 +43,7 @@ class Order:
 
     Attributes:
         terms: Prices, deadlines and risks that the signer must see.
-        warnings: Those of the terms that are risks, the gravest first.
+        warnings: The terms that are risks, the gravest first.
         transactions: The steps in their order; none if there is nothing to do.
     """
 

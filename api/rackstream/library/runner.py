@@ -72,10 +72,8 @@ class Runner:
 
 
 def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any]:
-    """Check and convert a verb's values as the command line does, so that amounts are in dollars.
-
-    `options` are named like the flags or the parameters. The cluster is not among the values.
-    """
+    """Check and convert a verb's values as the command line does, so amounts are given in dollars.
+    `options` are named like the flags or the parameters. The cluster is passed separately."""
     words, flags = [], {parameter.name: parameter.opts[0] for parameter in verb.own}
     for name, given in options.items():
         flag = flags.get(name, f"--{name.replace('_', '-')}")
@@ -89,7 +87,7 @@ def parse(verb: Verb, /, *arguments: object, **options: object) -> dict[str, Any
 
 
 def _text(value: object) -> str:
-    """An account becomes its address. Raises Malformed for a float that has lost digits."""
+    """Convert a value to command-line text. Raises Malformed for a float that has lost digits."""
     if isinstance(value, float):
         parse_amount(abs(value), "amount")
     return str(getattr(value, "address", value))

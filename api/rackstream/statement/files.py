@@ -1,8 +1,8 @@
 """Writes an income statement: a workbook for people, CSV and JSON for programs.
 
-The tables are never added, so CSV has a file for each. In the workbook, dates are dates and
-amounts are numbers, which every spreadsheet shows in its own language. Text that others have chosen
-stays text, even if it begins like a formula.
+The tables must not be summed together, so CSV has a file for each. In the workbook, dates and
+amounts are typed cells, which every spreadsheet shows in its own locale. Untrusted text stays text,
+even if it begins like a formula.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """A holder's income statement for a year: what was earned, and what was paid out.
 
-Two tables that must not be added: income is earned by the second and paid when it is claimed. A
+Income is earned by the second and paid when claimed, so the two tables must not be summed. A
 borrower has a third one, with the interest that it paid.
 
 Days begin at midnight of the holder's time zone. The amounts of the days are differences of the
@@ -109,12 +109,12 @@ class IncomeStatement:
     Attributes:
         wallets: The holder's address, and those of lost wallets that it has replaced.
         block_at: The time of that block.
-        earned: By day, then by cluster.
-        paid: In the order of their payment.
+        earned: The income earned, by day and then by cluster.
+        paid: The payouts, oldest first.
         loan_wallets: The loan wallets that ever held its shares.
-        interest_paid: The interest on its loans against shares, in the same order.
-        rates: Those of a second currency, in which each amount is shown too.
-        trades: For computing a gain, in their order. Sales are also in `paid`.
+        interest_paid: The interest on its loans against shares, oldest first.
+        rates: The exchange rates of a second currency, in which each amount is also shown.
+        trades: The trades, oldest first, for computing a gain. Sales are also in `paid`.
     """
 
     holder: Address

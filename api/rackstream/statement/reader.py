@@ -299,7 +299,7 @@ class _History:
         self._assigned: dict[tuple[Address, Address], tuple[Address, int]] = {}
 
     def advance(self, to: int) -> None:
-        """Note what was earned at each midnight until the Unix second `to`."""
+        """Record the total earned at each midnight up to the Unix second `to`."""
         noted = len(self._totals[Source.SHARES])
         for midnight in self._midnights[noted:]:
             if midnight > to:
@@ -320,8 +320,8 @@ class _History:
     def apply(self, event: DecodedEvent) -> None:
         """Apply an event for which `_changes_income` is true."""
         fields, now = event.fields, self._now
-        # Read the index before the supply changes: the remainder that a change adds to the index
-        # belongs to those who hold shares afterwards.
+        # Read the index before the supply changes. A change adds a remainder to the index, and that
+        # remainder belongs to the holders after the change.
         index = self._index.at(now)
         if event.name == "StreamFunded":
             self._index.fund(now, fields["amountUsd6"])
@@ -399,8 +399,10 @@ async def _loans_of(
 
 
 def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
-    """The loan wallets, and the wallets whose income they inherited. The income of a loan wallet
-    that was replaced in a recovery is in its replacement's statement."""
+    """The loan wallets, and the wallets whose income they inherited.
+
+    If a legal order replaced a loan wallet, its income is in the replacement's statement.
+    """
     lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
     kept = [wallet for wallet in loan_wallets if wallet not in lost]
     return {address for wallet in kept for address in _wallets_of(wallet, events)}

@@ -26,9 +26,9 @@ class Column:
     """A column that a reader wants.
 
     Attributes:
-        key: What a layout calls it.
-        names: Its usual names. The first that a header has once counts.
-        pattern: Finds it by a part of its name instead. Then a part of `given` is enough too.
+        key: The column's name in a layout.
+        names: Its usual names. The first that occurs exactly once in a header is used.
+        pattern: Matches part of a name instead. If set, `given` may also be a partial name.
         given: The name or position that the user gave, perhaps with a unit.
         shows_currency: Whether a workbook's numbers keep the currency of their format.
     """

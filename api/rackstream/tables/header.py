@@ -28,7 +28,7 @@ class Header:
     """The row that names the columns.
 
     Attributes:
-        separator: What separates the cells.
+        separator: The character between cells.
         row: The header's row, from 1.
         last_row: The row above the data: the header's, or one with units below it.
         names: All cells of the header.
@@ -148,7 +148,7 @@ class Header:
         return cls.of(first, columns)
 
     def _with_units(self, row: int, below: Sequence[str]) -> Header:
-        """Read the row below the header as units, if none of its required cells has a digit."""
+        """Read the row below the header as units, if it has no digit in the required columns."""
         if len(below) <= max(place.index for place in self.required):
             return self
         cells = "".join(below[place.index].strip(" ()[]") for place in self.required)

@@ -1,4 +1,4 @@
-"""A user's description of a table that does not explain itself: `time=created,dates=day-first`."""
+"""A user's description of an ambiguous table, such as `time=created,dates=day-first`."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Layout:
 
     @classmethod
     def parse(cls, text: str, option: str = "--layout") -> Layout:
-        """Raises TableRefused. The keys of columns are checked when the table is read."""
+        """Parse a layout. Raises TableRefused. Column keys are checked when the table is read."""
         settings: dict[str, str] = {}
         only = []
         for setting in filter(str.strip, _NEXT_SETTING.split(text)):

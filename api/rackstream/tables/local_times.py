@@ -1,4 +1,4 @@
-"""Converts local times, of which one hour a year is missing and another occurs twice."""
+"""Converts local times. Clock changes skip one hour a year and repeat another."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ class ClockTime:
     """A time as a row gives it.
 
     Attributes:
-        seconds: What the clock shows, in seconds since it showed 1970.
+        seconds: The wall-clock time, in seconds since 1970 on that clock.
         is_absolute: Whether that clock is in UTC, whatever the table's zone.
-        is_repeat: Whether the row says that it is in the second of two equal hours, or the first.
+        is_repeat: Whether the row marks its time as the second occurrence of a repeated hour.
     """
 
     row: int

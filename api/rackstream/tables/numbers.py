@@ -66,9 +66,9 @@ def is_placeholder(text: str) -> bool:
 
 
 def plain_number(text: str) -> Decimal | None:
-    """A number with a decimal point or comma; None for any other text.
+    """Parse a number with a decimal point or comma; None for any other text.
 
-    Only for columns whose range excludes thousands: "1,234" is 1.234.
+    Use it only for columns whose values stay below 1,000, because "1,234" is read as 1.234.
     """
     spelled = plain_text(text)
     if _PLAIN.fullmatch(spelled):

@@ -128,7 +128,7 @@ class Rows:
     def is_summary(self) -> bool:
         """Whether a cell of the current row says "Total", "Average" or the like, or is a remark.
 
-        Data can say so too. Ask only about a row that is not valid as data.
+        Data rows can contain these words too, so call this only for a row that fails to parse.
         """
         is_remark = not any(self.fields[place.index] for place in self._header.required)
         return is_remark or any(cell.strip(" :").casefold() in _SUMMARIES for cell in self.fields)

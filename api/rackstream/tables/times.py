@@ -102,9 +102,9 @@ class AmbiguousTime(TableRefused):
 class TimeColumn:
     """Parses a column's times as microseconds since 1970. Times without a zone are in UTC.
 
-    The first number decides the unit of all. Dates such as 11/12/2023 need the layout, or an
-    earlier row that shows their order. Without a stated unit, numbers such as 1,020 likewise need
-    to know which mark is decimal; where commas separate the cells, it is the point.
+    The first number sets the unit for the column. Dates such as 11/12/2023 need the layout, or an
+    earlier row that shows their order. A number such as 1,020 without a unit is ambiguous too,
+    except in comma-separated files, where the decimal mark is the point.
     """
 
     def __init__(
@@ -218,8 +218,8 @@ class TimeColumn:
 class TimedRows:
     """Iterates once over (row, microseconds, cells) of rows whose first column is `time`.
 
-    The second may be DATE. Summaries are skipped. Any of the first rows can show how the times
-    are written. Local times with a column of zones are refused.
+    The second column may be DATE. Summary rows are skipped. The time format is inferred from the
+    first rows. Local times with a column of zones are refused.
     """
 
     def __init__(self, rows: Rows) -> None:

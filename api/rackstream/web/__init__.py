@@ -1,1 +1,1 @@
-"""Web pages that show clusters and portfolios as the chain has them."""
+"""Web pages that show clusters and portfolios, read from the chain."""

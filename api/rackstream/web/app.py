@@ -137,12 +137,12 @@ def create_app(
     platform_url: str | None = None,
     record: Callable[[], Deployment] | None = None,
 ) -> FastAPI:
-    """The application; it closes `client` when it ends, and keeps `index` up to date until then.
+    """Create the application. It keeps `index` up to date, and closes `client` at shutdown.
 
     For `depth` and `cache_seconds` see `ChainReader`. At most `max_streams` event streams are open;
-    they end when `stopping` is set. Web pages of `cors_origins` can use the API. Operators
-    see the state of their nodes if there are reporters. `WebSettings` has the other URLs. `record`
-    reads the deployment record again, for the platform file.
+    they end when `stopping` is set. Web pages of `cors_origins` can use the API. Operators see the
+    state of their nodes if there are reporters. `WebSettings` explains the other URLs. `record` is
+    a function that rereads the deployment record for the platform file.
     """
 
     @asynccontextmanager
@@ -232,7 +232,6 @@ def create_app(
 
 
 def _constants(deployment: Deployment) -> dict[str, object]:
-    """The values that all templates can use."""
     offering = deployment.find(Offering.ABI)
     return {
         "chain_id": deployment.chain_id,

@@ -1,4 +1,4 @@
-"""Errors as pages."""
+"""Renders errors as pages."""
 
 from __future__ import annotations
 

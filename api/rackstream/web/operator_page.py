@@ -66,7 +66,7 @@ class DueCallReader:
         self._waterfall = platform.waterfall
 
     async def read(self, cluster_id: ClusterId, block: int) -> DueCalls:
-        """Raises the errors of `ChainClient.request`."""
+        """Simulate a cluster's due calls at a block. Raises the errors of `ChainClient.request`."""
         oracle, waterfall = self._oracle, self._waterfall
         calls = (
             (oracle.address, oracle.encode_finalize(cluster_id, _MAX_EPOCHS)),
@@ -81,7 +81,7 @@ class DueCallReader:
     async def _would_return(self, to: Address, data: bytes, block: int) -> int | None:
         """Simulate a call. Returns its value, 0 if it has none, or None if it reverts."""
         try:
-            # A sender keeps the call out of a batch, in which calls cannot change state.
+            # Naming a sender keeps the call out of a batch, where it could not change state.
             answer = await self._client.call(to, data, sender=ZERO_ADDRESS, block=block)
         except ContractReverted:
             return None

@@ -177,7 +177,7 @@ class ExpectedEvent:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call that a page has prepared for `account`. Each of the `expected` events proves it."""
+    """A call that a page has prepared for `account`. Any `expected` event proves its success."""
 
     account: Address
     contract: Contract
@@ -351,7 +351,7 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """The events of `own`'s loan, including deferred payments. For an offer, only `own`."""
+    """The events of the same loan as `own`, with deferred payments. An offer has only `own`."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}
@@ -366,9 +366,8 @@ def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[Deco
 
 
 async def _revert_of(client: ChainClient, receipt: Receipt) -> ContractReverted | None:
-    """The error of a failed transaction: nodes do not keep it, so the call is repeated at its
-    block. None if it cannot be found.
-    """
+    """Find a failed transaction's error by replaying it at its block, since nodes do not store
+    errors. None if the replay does not reveal it."""
     sent: Any = await client.request("eth_getTransactionByHash", [to_hex(receipt.tx_hash)])
     if sent is not None and sent.get("to"):
         to, sender = parse_address(sent["to"], "to"), parse_address(sent["from"], "from")

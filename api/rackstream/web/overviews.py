@@ -1,4 +1,4 @@
-"""Pages that list many clusters take hundreds of calls, so they are read in the background."""
+"""Reads the pages that list many clusters in the background, since they take hundreds of calls."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CLUSTERS_A_PAGE: Final = 20
 _KEPT: Final = 100
 
 ReadValues = Callable[[Site, BlockReader, int], Awaitable[dict[str, Any]]]
-"""Reads a template's values for the clusters with an id above a number."""
+"""A function that reads a template's values for the clusters after a given id."""
 
 
 class Overviews:

@@ -1,4 +1,4 @@
-"""A connected wallet's own figures, which the scripts put into pages that all visitors share."""
+"""Serves a connected wallet's figures, which browser scripts insert into the shared pages."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ routes: Final = Routes(Path(__file__).parent)
 
 @routes.wallet("/account")
 async def get_account(request: Request, address: str) -> Response:
-    """The wallet's dollars and admission, for the head of every page and for tickets."""
+    """The wallet's dollars and admission, for the page header and the order forms."""
     account, platform = parse_address(address, "address"), site_of(request).platform
     usd6, is_admitted, known = await asyncio.gather(
         platform.stablecoin.balance_of(account),

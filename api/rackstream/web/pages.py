@@ -49,7 +49,7 @@ from rackstream.web.operator_page import DueCallReader, node_tasks, operator_tas
 from rackstream.web.statements import MEDIA_TYPES, StatementService
 
 _PATIENCE_SECONDS: Final = 5
-"""The time limit for the rest of a portfolio. After it, the page shows only the income."""
+"""The time limit for a portfolio's other sections. After it, the page shows only the income."""
 
 routes: Final = Routes(Path(__file__).parent)
 

@@ -26,7 +26,7 @@ router: Final = APIRouter(include_in_schema=False)
 
 @dataclass(frozen=True)
 class PlatformFile:
-    """`record` reads the record again, because each new cluster adds its share."""
+    """Serves the platform file. `record` rereads the record, which grows with each new cluster."""
 
     record: Callable[[], Deployment]
     directory: Directory

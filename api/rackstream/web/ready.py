@@ -57,7 +57,8 @@ async def get_ready(request: Request) -> HTMLResponse:
 
 @routes.wallet("/readiness")
 async def get_readiness(request: Request, address: str) -> Response:
-    """A wallet's admission, dollars, and the coins that it lacks for an approval and an order."""
+    """A wallet's admission, its dollars, and the gas money it lacks for an approval and an
+    order."""
     site, wallet = site_of(request), parse_address(address, "address")
     platform = site.platform
     usd6, is_admitted, known, price = await asyncio.gather(

@@ -1,7 +1,7 @@
 """Income statements as files to download.
 
-A statement reads all events of an account's shares, which can take a node many requests. A few are
-read at a time, and a few more wait.
+A statement reads all events of an account's shares, which can take many requests to the node. So
+only a few statements are read at a time, and the queue of waiting ones is limited.
 """
 
 from __future__ import annotations

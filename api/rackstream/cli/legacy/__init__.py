@@ -1,1 +1,1 @@
-"""The old spellings: `rackstream run NAME` and `ape run NAME`. One module for each feature."""
+"""The legacy commands ("old spellings"): `rackstream run NAME` and `ape run NAME`, by feature."""

@@ -86,9 +86,8 @@ def yes_option(function: Function) -> Function:
 def chosen_action(
     actions: Mapping[str, tuple[Sequence[str], Sequence[str]]], options: Mapping[str, object]
 ) -> str:
-    """The first of `actions` that was given as an option. Each lists the options that it requires
-    and those that it allows; any other is a usage error.
-    """
+    """Return the first of `actions` that was given as an option. Each action lists its required and
+    allowed options; any other option is a usage error."""
     flags = {name: f"--{name.replace('_', '-')}" for name in options}
     given = [name for name, value in options.items() if value is not None and value is not False]
     action = next((name for name in actions if name in given), None)

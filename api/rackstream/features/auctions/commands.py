@@ -87,7 +87,6 @@ async def withdraw(run: Run, cluster_id: int, owner: Address | None) -> None:
 
 
 def _say_outcome(run: Run, sent: Sent) -> None:
-    """Print the result of the last transaction."""
     from rackstream.features.auctions.messages import describe_outcome
 
     if sent:

@@ -21,7 +21,7 @@ def cure_usd6(loan: LoanReading, now: int) -> int:
 
 
 async def cure(platform: Platform, payer: Address, cluster_id: ClusterId, rank: int) -> Plan:
-    """Plan the arrears payment or, once paid, the auction's end. Raises InsufficientFunds."""
+    """Plan the next step: pay the arrears, or else end the auction. Raises InsufficientFunds."""
     block = await platform.client.block()
     reading = await read_loans(platform, cluster_id, block)
     sale = await AuctionReader(platform).sale(cluster_id, block)

@@ -74,7 +74,6 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """Describe the result of a transaction from its event."""
     fields = event.fields
     match event.name:
         case "BidPlaced":

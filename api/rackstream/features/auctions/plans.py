@@ -129,7 +129,7 @@ async def pause(platform: Platform) -> str | None:
 
 
 def ending(sale: Sale, now: int) -> Step | None:
-    """The step that ends the running auction; None while it takes bids."""
+    """The step that ends the running auction; None while bidding is open."""
     lot, stage, name = sale.lot, sale.stage(now), f"cluster {sale.cluster_id}"
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
@@ -140,7 +140,7 @@ def ending(sale: Sale, now: int) -> Step | None:
 
 
 async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder: Address) -> Plan:
-    """Pay a bidder its outbid and expired bids. Raises NotFound."""
+    """Refund a bidder's outbid and expired bids. Raises NotFound."""
     sale, _ = await read_sale(platform, cluster_id)
     if bidder not in sale.refundable_usd6:
         return Plan(note=f"{bidder} has no outbid money to withdraw.")

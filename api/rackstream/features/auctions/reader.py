@@ -40,7 +40,7 @@ class Stage(StrEnum):
     OVERDUE = "overdue"
     """Nobody closed it in time. It can only expire."""
     CURED = "cured"
-    """It was enforced, and no loan is in default any more. It can only expire."""
+    """Lenders forced the auction, but no loan is in default any more. It can only expire."""
     SOLD = "sold"
 
 
@@ -77,12 +77,12 @@ class Sale:
     """A cluster's Auction at a block.
 
     Attributes:
-        number: Of the newest auction; 0 if there was none.
+        number: The newest auction's number; 0 if there was none.
         lot: None unless an auction is running.
-        bids: Of the newest auction, the highest first.
-        division: Of the leading bid if the auction closed now, or of the price that was paid.
+        bids: The newest auction's bids, the highest first.
+        division: The split of the price paid, or of the leading bid if the auction closed now.
         defaulted: The loans in default, by rank.
-        refundable_usd6: What bidders can withdraw.
+        refundable_usd6: The amounts that bidders can withdraw.
         appraisal: None unless an auction is running, or a default allows one.
     """
 

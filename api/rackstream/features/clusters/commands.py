@@ -366,7 +366,7 @@ async def wanted_change(
         start or 0,
         gpu_manifests.read(manifest, cluster_id) if manifest else None,
         pairs,
-        # The manifest of a change that is in force can still be submitted.
+        # Allow an unchanged specification, so that its manifest can still be submitted.
         may_be_present=reporter is not None,
     )
     for warning in change.warnings():

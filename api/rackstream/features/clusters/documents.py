@@ -61,7 +61,7 @@ class DocumentFolder:
         self._folder = folder
 
     async def prospectus(self, cluster_id: int, digest: bytes) -> Document | None:
-        """The file with this SHA-256."""
+        """Find the prospectus whose SHA-256 is `digest`."""
         files = await self._files(cluster_id, str(cluster_id), "")
         return next((file for file in files if file.sha256 == digest), None)
 

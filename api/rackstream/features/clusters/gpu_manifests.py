@@ -21,7 +21,7 @@ from rackstream.types import ClusterId
 
 _PATIENCE_SECONDS: Final = 60.0
 _RETRY_SECONDS: Final = 1.0
-# The answer to the last page comes after the root of up to a million GPUs is computed.
+# The reporter answers the last page only after computing the root of up to a million GPUs.
 _TIMEOUT: Final = httpx.Timeout(30, read=120)
 
 # The reporter is starting, or has not read the block with the new cluster yet.

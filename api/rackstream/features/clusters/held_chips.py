@@ -1,4 +1,4 @@
-"""Asks a reporter whether another cluster holds the chips of a manifest."""
+"""Asks a reporter whether a manifest's chips already belong to another cluster."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _TIMEOUT_SECONDS: Final = 30.0
 
 
 def require_free(url: str, gpus: GpuSet) -> None:
-    """Raise Conflict if one of the chips counts for another cluster, or PeerUnavailable."""
+    """Raise Conflict if a chip belongs to another cluster. Can also raise PeerUnavailable."""
     pdis = [pdi for gpu in gpus if (pdi := split_name(gpu.uuid).pdi)]
     for at in range(0, len(pdis), _ASKED):
         try:

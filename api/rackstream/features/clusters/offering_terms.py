@@ -46,7 +46,7 @@ MIN_PRINCIPAL_USD6: Final = 10**6
 MAX_PRINCIPAL_USD6: Final = 10**17
 DEFAULT_SHORTEST_TERM: Final = 36
 ANY_PAYMENT_BPS: Final = 2 * BPS
-"""A payment limit that no loan can reach. Facilities before release 0.5.0 have no other."""
+"""A payment limit that no loan can reach. It applies to all facilities before release 0.5.0."""
 
 SPARE_SYMBOL: Final = "REFI"
 """The symbol of a spare facility begins with this. Nothing else on chain marks it."""
@@ -189,7 +189,7 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """The tightest limits that allow both equal parts and level payments over `periods`."""
+        """The tightest limits that allow equal principal parts or level payments over `periods`."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -487,7 +487,6 @@ def _prospectus(given: Mapping[str, Any], folder: Path) -> bytes:
 
 
 def _require(field: str, value: int, minimum: int, maximum: int, shown: Any = str) -> None:
-    """Raise OutOfRange if the value is outside its limits, formatted with `shown`."""
     if minimum <= value <= maximum:
         return
     if shown is str:

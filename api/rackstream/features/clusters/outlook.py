@@ -107,7 +107,7 @@ class Outlook:
 
     @property
     def missing(self) -> str | None:
-        """The reason why there are no cases."""
+        """Explain why the outlook could not be computed."""
         if self.deal.hours <= 0:
             return (
                 "There is no outlook: the hardware is retired, past its life, or was never bought."
@@ -158,7 +158,7 @@ class Outlook:
         return " to ".join(shown) or "–"
 
     def results(self) -> Iterator[str]:
-        """A sentence for each case."""
+        """Describe each case in one sentence."""
         for case in self.cases:
             payback, default = case.payback_month, case.default_month
             yield (

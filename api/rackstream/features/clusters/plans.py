@@ -30,7 +30,7 @@ from rackstream.types import Address
 
 
 class CertificateMismatch(Incoherent):
-    """A certificate is missing for an offered cluster, or was given for another kind."""
+    """An offered cluster has no certificate, or a directly issued cluster was given one."""
 
 
 async def register(
@@ -110,8 +110,8 @@ async def _opening(
 async def chooses_available_only(
     platform: Platform, cluster: ClusterFile, *, has_old_vehicle: bool = False
 ) -> bool:
-    """Whether a new cluster pays its operator for available GPUs only: by default, wherever the
-    contracts can. Raises Incoherent if the file demands it and they cannot."""
+    """Whether a new cluster pays its operator for available GPUs only. This is the default if the
+    contracts support it. Raises Incoherent if the file demands it and they do not."""
     can = not has_old_vehicle and await platform.waterfall.pays_available_only(1) is not None
     if cluster.pay_available_only and not can:
         raise Incoherent(
@@ -171,7 +171,7 @@ async def appoint(
 async def go_live(
     platform: Platform, sender: Address, cluster_id: int, certificate: bytes | None = None
 ) -> Plan:
-    """Take a cluster live. `certificate` is the trustee's, for an offered cluster."""
+    """Take a cluster live. An offered cluster needs the trustee's `certificate`."""
     vehicle = await find_vehicle(platform, cluster_id)
     if vehicle is not None and certificate is None:
         raise CertificateMismatch(

@@ -38,8 +38,8 @@ Spec = Mapping[str, bytes | int]
 
 @dataclass(frozen=True)
 class Change:
-    """A specification that replaces another one from `from_epoch` on. `gpus` is its manifest, if
-    one was given, and `earlier_gpus` the one in which GPUs were replaced."""
+    """A change of a cluster's specification from `from_epoch` on. `gpus` is the new manifest, if
+    given. `earlier_gpus` is the manifest before GPUs were replaced."""
 
     cluster_id: int
     from_epoch: Epoch
@@ -76,13 +76,12 @@ class Change:
         ]
 
     def warnings(self) -> list[str]:
-        """The implausible values that the change brings."""
+        """Warn of implausible values that the change introduces."""
         known = set(spec_warnings(self.before))
         return [warning for warning in spec_warnings(self.after) if warning not in known]
 
 
 def key_of(field: str) -> str:
-    """A field's key in a cluster's file."""
     return SPEC_TERMS[field].key if field in SPEC_TERMS else field
 
 
@@ -126,13 +125,11 @@ async def prepare(
     *,
     may_be_present: bool = False,
 ) -> Change:
-    """The change that sets `fields` and GPUs, from the first hour that the contract allows.
+    """Build the change that sets `fields` and GPUs from the first hour that the contract allows.
 
-    `not_before` is a Unix second, `replaced` has old and new UUIDs; those that are done already are
-    skipped. The same change can already be scheduled.
-
-    Raises Incoherent if nothing changes, unless `may_be_present`, or if `gpus` are not the
-    registered ones to replace some of; Conflict if another change is scheduled.
+    `not_before` is a Unix second. `replaced` has pairs of old and new UUIDs; finished replacements
+    are skipped. Raises Conflict if a different change is scheduled. Raises Incoherent if nothing
+    changes (unless `may_be_present`), or if GPUs are to be replaced in an unregistered manifest.
     """
     known = await scheduled(platform, cluster_id)
     if known:

@@ -190,7 +190,7 @@ async def import_statement(
 
 
 def _show_statement(run: Run, count: int, summary: Summary, found: Comparison) -> None:
-    """Print how the file was read, and a sum that leads from its amounts to the payment."""
+    """Print how the file was read, and how the payment follows from its amounts."""
     from rackstream.formatting import counted, price
 
     notes = list(summary)
@@ -305,7 +305,6 @@ async def draw_reserve(
 
 
 async def say_reserve(run: Run, cluster_id: int) -> None:
-    """Print what a cluster's reserve holds."""
     from rackstream.formatting import price
 
     await run.platform.cluster(cluster_id)

@@ -36,7 +36,7 @@ _COST_SCALE: Final = 36 * 10**9
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """A reader of the newest block, final or not, so that a command sees the last one's effect."""
+    """A reader of the newest block, final or not, so that a command sees the previous command."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 
@@ -69,7 +69,7 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Project an amount to a later second, rounded down: a quiet chain's newest block is old."""
+    """Project an amount to `now`, rounded down, since an idle chain's last block can be old."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6
@@ -130,7 +130,7 @@ class PortfolioPage:
 
     @cached_property
     def claimable(self) -> GrowingAmount:
-        """The amount that can be claimed now, without income that is held by an order."""
+        """The amount that can be claimed now, excluding frozen income."""
         return total([row.ready for row in self.rows])
 
     def at(self, now: int) -> PortfolioPage:

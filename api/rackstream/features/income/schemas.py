@@ -205,7 +205,7 @@ def portfolio_answer(block: Block, page: PortfolioPage) -> PortfolioAnswer:
 def payments_answer(
     block: BlockHeader, owner: Address, found: Sequence[IncomePayment], limit: int
 ) -> PaymentsAnswer:
-    """A page of at most `limit` payments; `found` has one more if there are others."""
+    """A page of at most `limit` payments. An extra entry in `found` signals a next page."""
     shown = found[:limit]
     return PaymentsAnswer(
         block=answer_block(block),

@@ -1,4 +1,4 @@
-"""Reads who paid a cluster, what its GPUs did, and who holds its offices."""
+"""Reads a cluster's payers, its GPUs' measured work, and its officers."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ _OFFICES: Final = {
 
 @dataclass(frozen=True, eq=False)
 class Payers:
-    """A cluster's income at a block. `measured` has the final hours of `days`. `related` has the
-    cluster's officers, and all declared accounts."""
+    """A cluster's income by payer at a block. `measured` has the figures of the final hours in
+    `days`. `related` has the cluster's officers and its declared related parties."""
 
     reading: BlockReader
     income: IncomeSources
@@ -72,7 +72,7 @@ class PayerReader:
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
-        """Read a cluster's payers. A server gets None instead of waiting for a slow first read."""
+        """Like `read`, but on a server a slow first read returns None instead of blocking."""
         payers = self.read(reading, cluster_id)
         return await (in_time("payers", payers) if self._max_age_seconds else payers)
 

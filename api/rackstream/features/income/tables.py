@@ -229,12 +229,11 @@ def _shares_held(row: HoldingRow) -> str:
 
 
 def _text(text: str) -> str:
-    """Escape untrusted text, so that it controls neither rich nor the terminal."""
+    """Escape untrusted text, so that it cannot inject rich markup or terminal codes."""
     return escape("".join(char if char.isprintable() else "�" for char in text))
 
 
 def _age(seconds: int) -> str:
-    """Format an age, rounded down to hours or days if it is that long."""
     unit = next((unit for unit in (86_400, 3_600) if seconds >= 2 * unit), None)
     return f"{seconds:,} s" if unit is None else duration(seconds // unit * unit)
 

@@ -1,4 +1,4 @@
-"""The keeper distributes a cluster's income once in each interval, if enough would move."""
+"""The keeper distributes a cluster's income once per interval, if the amount is large enough."""
 
 from __future__ import annotations
 

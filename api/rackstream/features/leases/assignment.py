@@ -63,7 +63,8 @@ def _taken(lease: GpuLease, from_epoch: Epoch, others: Iterable[GpuLease]) -> di
     """The GPUs that other leases use in any of this lease's hours from `from_epoch` on."""
     taken: dict[GpuId, GpuLease] = {}
     for other in others:
-        # A placement starts by the next hour or its lease's first, so one check is enough.
+        # A placement starts by the next hour or by its lease's start, so checking one hour is
+        # enough.
         first_shared = max(from_epoch, other.from_epoch)
         placement = other.placement_in(first_shared)
         if other.lease_id != lease.lease_id and placement and lease.covers(first_shared):

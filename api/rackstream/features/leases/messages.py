@@ -20,7 +20,6 @@ def hour_text(epoch: int) -> str:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """Describe a Rented, KeySet or Ended event to the lessee."""
     fields = event.fields
     lease = f"Lease {fields['leaseId']}"
     if event.name == "Rented":

@@ -108,7 +108,7 @@ async def plan_rental(
     starts_at: int | None = None,
     terms_hash: bytes | None = None,
 ) -> Plan:
-    """Rent GPUs and pay in advance. `terms_hash` is that of the lessee's copy of the terms."""
+    """Rent GPUs and pay in advance. `terms_hash` is the hash of the lessee's copy of the terms."""
     book, now = await read_book(platform), await platform.now()
     posted = book.offer(offer_id)
     offer, contract = posted.offer, platform.get(Leases)
@@ -244,7 +244,7 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """The default start: the next hour, or the one after if time is short and the offer allows."""
+    """The default start: the next hour, or an hour later if it is close and the offer allows."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

@@ -80,7 +80,7 @@ def _valid_key(published: bytes) -> SshKey | None:
 
 @routes.page("/rent")
 async def rent_page(request: Request, offer: str = "") -> Response:
-    """The cheapest offers of GPUs, and the one with the id `offer`, which is chosen."""
+    """Show the cheapest offers of GPUs, with the offer of id `offer` preselected."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     offers = (await site.get(LeaseCache).leases(reading.block)).open_offers(reading.block.time)
@@ -99,8 +99,8 @@ async def rent_page(request: Request, offer: str = "") -> Response:
 
 @routes.wallet("/rent")
 async def get_rent(request: Request, gpus: str, hours: str, key: str, offer: str = "") -> Response:
-    """The transaction that rents GPUs, or its approval. The SSH key is checked before anything is
-    paid, and published afterwards, when the lease has an id."""
+    """Return the next transaction: the stablecoin approval if needed, otherwise the rental. The SSH
+    key is only validated here. It is published later, once the lease has an id."""
     with typed():
         counts = parse_whole(gpus, "The number of GPUs", "GPU"), parse_whole(hours, "Hours", "hour")
         ssh_key = parse_ssh_key(key.encode())

@@ -32,7 +32,7 @@ from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinde
 from rackstream.types import Address, ClusterId, Epoch
 
 LATEST_HOURS: Final = 7 * 24
-"""Hours of this age are settled however small their rent. They are overdue at twice this age."""
+"""Hours this old are settled even if their rent is tiny. They are overdue at twice this age."""
 
 PARALLEL_LEASES: Final = 8
 

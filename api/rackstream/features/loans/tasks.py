@@ -35,7 +35,7 @@ from rackstream.types import BPS, ClusterId
 _log = structlog.get_logger(__name__)
 
 LATE_SECONDS: Final = PERIOD_SECONDS
-"""A loan this late has missed an instalment. Monthly payers leave sound loans some days behind."""
+"""A loan this late has missed an instalment. Monthly income delays sound loans by some days."""
 
 
 class LoanTasks(TaskFinder):

@@ -13,7 +13,7 @@ from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, SECONDS_A_DAY, utc
 
 ALARMS: Final = ("P7D", "P2D", "PT3H")
-"""Reminder times before a deadline. Two days fits the three days that a delegation allows."""
+"""Reminder times before a deadline. P2D suits delegations, whose deadline is three days away."""
 
 NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7 * SECONDS_A_DAY)
 """Reminder times, in seconds after an alert or a warning starts. A calendar only reminds of notices

@@ -107,7 +107,7 @@ def warn_outage(
 def warn_offices(
     cluster_id: ClusterId, offices: Mapping[str, Sequence[Address]]
 ) -> Iterator[Notice]:
-    """A notice if an offered cluster has lost its operator. It always starts with one."""
+    """A notice if an offered cluster, which always starts with an operator, no longer has one."""
     if "sponsor" in offices and not offices["operator"]:
         text = (
             "The operator was dismissed, and has no successor: income can stop until holders vote"
@@ -171,7 +171,7 @@ def warn_loans(reading: LoansReading, now: int) -> Iterator[Notice]:
     for rank, loan in enumerate(reading.loans, start=1):
         terms = loan.state.terms
         since = (now - loan.late_seconds) // EPOCH_SECONDS * EPOCH_SECONDS
-        # Each payment changes `since`. The id changes only if the loan is late a period later.
+        # `since` moves with each payment, so the id uses its period, which changes less often.
         key = f"{rank}-{(now - loan.late_seconds - loan.state.starts_at) // PERIOD_SECONDS}"
         ends = since + terms.grace_seconds
         if loan.is_in_default:

@@ -12,7 +12,7 @@ from rackstream.types import ClusterId
 
 
 class Severity(IntEnum):
-    """ALERT: money is being lost or taken. WARNING: that can follow, or the reader must act."""
+    """ALERT: money is being lost or taken. WARNING: a loss may follow, or the reader must act."""
 
     INFO = 0
     WARNING = 1
@@ -118,5 +118,5 @@ def by_urgency(notices: Iterable[Notice]) -> list[Notice]:
 
 
 def marks(notices: Iterable[Notice]) -> list[Kind]:
-    """The kinds that a list shows beside a cluster."""
+    """The kinds of notices that a list shows as labels beside a cluster."""
     return list(dict.fromkeys(notice.kind for notice in notices if notice.severity))

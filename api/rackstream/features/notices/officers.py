@@ -75,7 +75,7 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
 
 
 def recovery_notice(order: Order) -> Notice:
-    """The notice that tells a new wallet to execute its recovery."""
+    """The notice that tells a replacement wallet to execute the recovery of a lost wallet."""
     text = (
         f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
         f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."

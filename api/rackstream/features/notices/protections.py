@@ -23,7 +23,7 @@ Topic = Literal["gpus", "rights", "income", "rank", "exit"]
 
 
 class Standing(StrEnum):
-    """The state of a protection. CAUTION and the more severe WARNING mean that it is missing."""
+    """The state of a protection. CAUTION and WARNING (more severe) both mean that it is missing."""
 
     WARNING = "warning"
     CAUTION = "caution"
@@ -32,7 +32,7 @@ class Standing(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Protection:
-    """The answer to one of the questions. `title` has a few words and no full stop."""
+    """The answer to one of this module's five questions. `title` is short, without a full stop."""
 
     topic: Topic
     standing: Standing

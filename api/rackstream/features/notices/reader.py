@@ -83,7 +83,7 @@ class NoticeReader:
         for cluster_id, notices in (await self.read_many(reading, cluster_ids)).items():
             found = await self.protections(reading, cluster_id, party) if party else []
             if any(notice.kind is Kind.UNPAID_HOURS for notice in notices):
-                # The notice already covers the income, with figures.
+                # Omit the income protection if a notice already says the same, with figures.
                 found = [check for check in found if check.topic != "income"]
             terms += [*(item.term for item in notices), *(item.term(cluster_id) for item in found)]
         return terms

@@ -207,9 +207,9 @@ async def finalize(
 async def find_offered(
     platform: Platform, cluster: ClusterFile, sponsor: Address | None = None
 ) -> Offered | None:
-    """Find the file's cluster, unless its offering has failed. Without `sponsor`, any matches.
+    """Find the file's cluster, unless its offering has failed. `sponsor` narrows the search.
 
-    Until serial numbers are known, equal racks have the same specification but different names.
+    The name is compared too: without serial numbers, equal racks have the same specification.
     """
     wanted = (cluster.authorised_shares, tuple(cluster.spec.values()))
     async for event in platform.registry.newest_first(

@@ -1,4 +1,4 @@
-"""Prevents payments to a lost wallet that was recovered in another cluster.
+"""Prevents payments to a lost wallet that a legal order has replaced in another cluster.
 
 Such a wallet is blocked everywhere, and a thief may hold its key. Unless it is frozen in the paying
 cluster, it still gets income. Older releases also pay it sale proceeds, refunds and repayments.

@@ -64,7 +64,7 @@ def holding_rule(refusal: HoldingRefusal, limit: int, investor: str, wanted: int
 
 @dataclass(frozen=True)
 class OfferingPage:
-    """A cluster's offering at `now`."""
+    """A cluster's offering as pages show it at the Unix second `now`."""
 
     reading: OfferingReading
     cluster: ClusterPage
@@ -199,7 +199,6 @@ def _shares(count: int) -> str:
 
 
 def describe_outcome(platform: Platform, investor: Address, logs: Sequence[Log]) -> str | None:
-    """Describe the result of an investor's transaction with the Offering."""
     offering = platform.find(Offering)
     for event in offering.decode_logs(logs) if offering else ():
         fields = event.fields

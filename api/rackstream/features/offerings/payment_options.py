@@ -1,7 +1,7 @@
 """`--amount` and `--total`, for payments that have no reference on chain.
 
-Nothing tells a repeated `--amount` from a second payment. `--total` names the sum of all payments
-of an account instead, so repeating it sends nothing.
+A retried `--amount` cannot be told apart from a second payment. `--total` names the sum of all
+payments of an account instead, so repeating it sends nothing.
 """
 
 from __future__ import annotations

@@ -111,7 +111,7 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Check the limit per investor, which the contract's count of shares `left` ignores."""
+    """Check the limit per investor. The contract's count of available shares, `left`, omits it."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(
@@ -217,11 +217,11 @@ def allotment_step(offering: Offering, cluster_id: int, investors: list[Address]
 async def evaluate_test(
     platform: Platform, sender: Address, cluster_id: int, *, pay_old_payee: bool = False
 ) -> Plan:
-    """Evaluate an acceptance test that has ended. While it runs, the plan has no step and no note.
+    """Evaluate an acceptance test that has ended. The plan is empty while the test still runs.
 
-    A failed test starts again. One that has just ended may still pass some hours later, so it may
-    fail only a day after its end. A delivery that waited for a new payee or for `deliverBy` is
-    recorded instead. Raises Conflict while the payee is being replaced.
+    A failing test gets another day, because it may still pass and a failure restarts it. If a
+    delivery was waiting for a new payee or for `deliverBy`, the plan records that delivery instead.
+    Raises Conflict while the payee is being replaced.
     """
     vehicle = await _paying_vehicle(platform, cluster_id, pay_old_payee)
     with suppress(ContractReverted):
@@ -247,7 +247,7 @@ async def pay_supplier(
     """Pay the payee what is due. Raises Conflict while the payee is being replaced."""
     await _paying_vehicle(platform, cluster_id, pay_old_payee)
     found = await read_offering(platform, cluster_id)
-    # The amount is a term, so that the signer confirms it after the acceptance test.
+    # List the amount in the terms, so that the signer confirms it after the acceptance test.
     due = f"{price(found.releasable_usd6)} are due to {found.terms.payee}."
     step = platform.get(Offering).step("release", cluster_id, text="Pay that from the escrow.")
     return Plan.of(step, terms=[due])

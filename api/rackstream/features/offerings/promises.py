@@ -29,7 +29,8 @@ class Promises(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """One promise. `without` is the risk in release 0.4.0, `older` a different risk before that."""
+    """One promise. `without` describes the risk in release 0.4.0, which lacks the promise. `older`
+    describes the risk in earlier releases, if it differs."""
 
     parties: str
     title: str
@@ -194,7 +195,7 @@ _LOST_WALLET: Final = 10
 
 @dataclass(frozen=True)
 class Figures:
-    """One cluster's own numbers. The two flags describe the platform's shared contracts."""
+    """The numbers that a cluster's promises quote. The flags describe the shared contracts."""
 
     hardware_usd6: int
     max_tariff: int
@@ -246,7 +247,7 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
 
 
 def _risk_of(number: int, release: str, figures: Figures) -> str:
-    """The risk in place of a promise; empty if the cluster keeps the promise."""
+    """The risk that a cluster has because it lacks a promise; empty if it has the promise."""
     promise = PROMISES[number - 1]
     if release in OLDER_RELEASES or (number == _LOST_WALLET and figures.pays_lost_wallets):
         is_oldest = release in OLDER_RELEASES[:-1]

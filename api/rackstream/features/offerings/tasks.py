@@ -136,7 +136,7 @@ class OfferingTasks(TaskFinder):
         if await self._is_test_wanted(state, totals, vehicle, block.time):
             tests = await self._acceptance(vehicle, block.time)
         if (payments or tests) and pending_payee(await self._pending.read(vehicle, block.number)):
-            # A test that waited for the new payee could end too late to count.
+            # If the Vehicle holds the payment itself, test now: a later test could end too late.
             is_held = await governance_of(vehicle) and await vehicle.read("isPayeeChanging")
             if not is_held:
                 return allotments
@@ -191,7 +191,7 @@ class OfferingTasks(TaskFinder):
         last = Epoch(await vehicle.test_ends_with())
         step = vehicle.step("accept", text="Evaluate the acceptance test of the hardware.")
         passed = await self.context.simulate(step)
-        # A failed test starts again. One that has just ended may still pass some hours later.
+        # A failure restarts the test, so wait: a test that has just ended may still pass.
         if passed or (passed == 0 and now >= epoch_end(last) + SECONDS_A_DAY):
             return [_task(f"accept/{vehicle.address}/{last}", step)]
         return []

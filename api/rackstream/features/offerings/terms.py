@@ -43,7 +43,7 @@ class TermSheet:
     Attributes:
         charter: The Vehicle's struct `Charter`.
         limits: The share's `HoldingLimits` in force.
-        loans: The first is repaid first.
+        loans: The loans' limits, the most senior first.
         has_vote: Whether the Vehicle has a governor, as since release 0.4.0.
     """
 

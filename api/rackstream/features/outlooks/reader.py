@@ -137,7 +137,7 @@ async def read_prospects(
 
 
 def _debts(loans: LoansReading, sheet: TermSheet, awaits_gpus: bool) -> Iterator[Debt]:
-    """The loans, with the part of the hardware's price that they are still to pay."""
+    """The cluster's debts, including what the loans have yet to lend for the hardware."""
     financing, undrawn = loans.financing, loans.undrawn_usd6
     if awaits_gpus:
         undrawn = loans.hardware.price_paid_usd6 - financing.shares_sold_usd6 - financing.lent_usd6

@@ -49,7 +49,7 @@ routes: Final = Routes(
 
 @dataclass(frozen=True)
 class OutlookSection:
-    """The outlook with a visitor's assumptions. If they have an `error`, they are ignored."""
+    """The outlook with a visitor's assumptions. Invalid ones set `error` and are ignored."""
 
     found: Prospects
     outlook: Outlook

@@ -28,8 +28,9 @@ def server_url(url: str) -> str:
 
 @dataclass(frozen=True)
 class Server:
-    """An inference server of a cluster. `models`: customers' name of a model → the server's.
-    `gpus`: the UUIDs of those that it uses. `template_tokens`: what it may add to a prompt.
+    """A cluster's inference server. `models` maps public model names to the server's names.
+
+    `gpus` has its GPUs' UUIDs. `template_tokens` is the most that it may add to a prompt.
     """
 
     cluster_id: int

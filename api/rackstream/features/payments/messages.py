@@ -95,7 +95,6 @@ def royalty(bps: int) -> str:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """Describe an event of a payer's own transaction."""
     fields = event.fields
     match event.name:
         case "Deposited" | "Withdrawn":

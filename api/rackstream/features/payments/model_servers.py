@@ -57,8 +57,6 @@ class Software(StrEnum):
 
 
 class Kind(StrEnum):
-    """The purpose of a model."""
-
     CHAT = "chat"
     EMBEDDING = "embedding"
 
@@ -83,8 +81,9 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Model:
-    """A model of a server. `name` is for customers: the server's own, without folders on its disk.
-    `template_tokens` is at least what the server adds to a prompt.
+    """A model that a server offers. Customers use `name`: the server's name without its folders.
+
+    `template_tokens` is an upper bound of the tokens that the server adds to a prompt.
     """
 
     name: str
@@ -96,7 +95,7 @@ class Model:
 
 @dataclass(frozen=True, slots=True)
 class ModelServer:
-    """A running server. `software` is its name for people."""
+    """A running model server. `software` is the display name of its program."""
 
     url: str
     software: str
@@ -193,7 +192,6 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
 
 
 def listed_names(listed: object) -> list[str]:
-    """The names in an answer of `/v1/models`."""
     return [name for card in entries(listed, "data") if isinstance(name := field(card, "id"), str)]
 
 
@@ -246,7 +244,7 @@ def probe(kind: Kind, model: str, **more: object) -> tuple[str, bytes]:
 
 
 async def probe_kind(ask: Ask, model: str) -> Kind | None:
-    """The kind of request that the model answers; None if neither."""
+    """Find a model's kind by sending it probe requests; None if it answers none."""
     for kind in Kind:
         if (await ask(*probe(kind, model)))[0] == 200:
             return kind

@@ -1,6 +1,6 @@
 """One request's payment, for its page: where the dollars are, and what the model's owner states.
 
-Receipt and statement are signed; nobody who hands them out is trusted. The trace is that of
+Receipt and statement are signed, so their source need not be trusted. The trace is the same as in
 `GET /v1/receipts/{id}/trace` (`audit/payment_tracer.py`).
 """
 
@@ -50,7 +50,7 @@ class Visitor:
 
 @dataclass(frozen=True, slots=True)
 class PaidRequest:
-    """A request's payment at `block`. `statement` is that of the model's owner, if it is known."""
+    """A request's payment at `block`. `statement` is the model owner's statement, if known."""
 
     block: Block
     trace: PaymentTrace

@@ -194,7 +194,7 @@ def forwarding(platform: Platform, payment: StuckPayment) -> Step:
 
 
 def sweep(platform: Platform, found: Iterable[Sweep]) -> Plan:
-    """Forward the payments without an obstacle. One failure does not stop the others."""
+    """Forward the stuck payments that have no obstacle. One failure does not stop the others."""
     steps = [forwarding(platform, stuck.payment) for stuck in found if stuck.obstacle is None]
     return Plan(steps, is_independent=True)
 
@@ -222,10 +222,10 @@ async def quote_message(platform: Platform, operator: Address, quote: Quote) -> 
 async def draft_statement(
     platform: Platform, owner: Address, name: str, content: object
 ) -> ModelStatement:
-    """An owner's statement about its model, from the JSON that it wrote.
+    """Build a model owner's statement from the JSON that the owner wrote.
 
-    Name, owner, time and the registered hash of the weights are filled in. Without `files`, that
-    hash stands for the one file with weights. Raises InvalidInput or NotFound.
+    Name, owner, time and the registered hash of the weights are filled in. Without `files`, the
+    weights are taken to be a single file with that hash. Raises InvalidInput or NotFound.
     """
     if not isinstance(content, Mapping):
         raise Malformed("statement", content, "an object")

@@ -111,7 +111,6 @@ async def read_sessions(platform: Platform, payer: Address) -> list[Session]:
 
 
 async def find_model(platform: Platform, owner: Address, name: str) -> RegisteredModel | None:
-    """The model that `owner` registered under this name, if any."""
     model_id = model_id_of(owner, name)
     try:
         model = await platform.contract("ModelRegistry").read("model", model_id, block=NEXT_BLOCK)
@@ -166,7 +165,6 @@ async def find_stuck(
 
 
 async def find_fees(platform: Platform) -> list[Sweep]:
-    """The platform's fees that are owed to the treasury."""
     payments = platform.get(InferencePayments)
     owed = await payments.read("treasuryOwedUsd6")
     place = f"platform fees for the treasury {await payments.read('TREASURY')}"

@@ -175,7 +175,7 @@ async def receipt_form(request: Request) -> Response:
 
 @routes.page("/receipt/{receipt_id:path}")
 async def receipt_page(request: Request, receipt_id: str) -> Response:
-    """Show the payment of a request to this site's gateway. `for` names the visitor."""
+    """Show where a request's payment went. The query's `for` is the visitor's address."""
     site = site_of(request)
     try:
         if (gateway := site.find(GatewayReader)) is None:

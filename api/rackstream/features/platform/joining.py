@@ -17,14 +17,15 @@ from rackstream.kit.cli.run import Run
 
 
 def directory_of(platform: Platform, connection: Connection) -> Directory:
-    """If the connection's record is not a platform file, only stored URLs are known."""
+    """The directory of the platform's services. Without a platform file, it has only stored
+    URLs."""
     url = connection.deployments
     is_file = "://" in url and url.endswith(PATH)
     return Directory(platform.client, platform.oracle.address, url if is_file else None)
 
 
 async def join(connection: Connection, say: Callable[[str], None], *, asks: bool) -> str | None:
-    """Verify the platform's record, name its admins, and ask. Returns its page for applying."""
+    """Verify the record, show the admins, and ask to confirm. Returns the admission page's URL."""
     platform = await open_platform(connection, "sources", say)
     try:
         admins = await members_of(platform, ADMIN_ROLE)
@@ -51,7 +52,7 @@ async def reporter_urls(connection: Connection, say: Callable[[str], None]) -> l
 async def announce(
     run: Run, directory: Directory, service: Service, url: str, cluster_id: int = 0
 ) -> Announcement:
-    """Sign a URL with the command's account, unless it is the newest one. Raises NotAuthorised."""
+    """Sign a URL with the command's account, unless it is already current. Raises NotAuthorised."""
     url = parse_public_url(url, run.platform.chain_id)
 
     async def sign(message: TypedMessage) -> bytes:

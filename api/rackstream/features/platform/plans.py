@@ -38,7 +38,6 @@ async def pause(platform: Platform, guardian: Address, seconds: int) -> Plan:
 
 
 async def resume(platform: Platform, guardian: Address) -> Plan:
-    """Let money in again, before the pause is over."""
     return Plan(
         [
             platform.contract(entrance.contract).step(

@@ -74,7 +74,7 @@ class RoleHolders:
 
 
 def require_test_network(chain_id: int, advice: str) -> None:
-    """Raise DeploymentError with `advice` on a chain whose dollars are money."""
+    """Raise DeploymentError with `advice` unless the chain is a test network."""
     if chain_id in MAIN_NETWORKS:
         raise DeploymentError(
             f"chain {chain_id} is {MAIN_NETWORKS[chain_id]}, where dollars are money. {advice}",
@@ -185,8 +185,8 @@ async def has_roles(platform: Platform) -> bool:
 async def notice_for_offering(platform: Platform, registrar: Address) -> Step | None:
     """The admin's step that an older deployment needs before it gets an Offering, or None.
 
-    It makes the registrar give notice of a new issuer. Otherwise the registrar could replace a
-    Vehicle before investors can react.
+    The step forces the registrar to announce a new issuer in advance. Otherwise the registrar could
+    replace a Vehicle before investors can react.
     """
     if OFFERING not in missing_contracts(platform) or not await has_roles(platform):
         return None

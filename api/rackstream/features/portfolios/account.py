@@ -68,8 +68,8 @@ class AccountReading:
         lent: The open loans that it gave against shares.
         sales: The Auctions in which it has ever bid.
         proceeds_usd6: By retired cluster, its part of the proceeds, claimed or not.
-        entries: Oldest first.
-        dues: Without the money that a freeze holds.
+        entries: Its ledger, oldest first.
+        dues: The amounts that a claim would pay, excluding frozen money.
     """
 
     block: Block
@@ -250,7 +250,7 @@ class AccountReader:
 
 
 def _own(loans: Sequence[LoanPosition], owner: Address) -> list[LoanPosition]:
-    """The loans of this wallet, and of the lost wallets that it has replaced."""
+    """The loans of this wallet, and of the lost wallets that it replaces."""
     return [loan for loan in loans if (loan.holder or loan.history.id.borrower) == owner]
 
 

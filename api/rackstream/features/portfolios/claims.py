@@ -64,8 +64,10 @@ async def plan_dues(
 
 
 def paid_dues(logs: Sequence[Log], owner: Address) -> Iterator[tuple[DueKind, int]]:
-    """The kinds and amounts of the payments to the owner in a claim's logs. Collecting a loan also
-    pays its loan wallet, and its other party."""
+    """The kinds and amounts of the payments to the owner in a claim's logs.
+
+    Payments to others are skipped: collecting a loan also pays its loan wallet and its other party.
+    """
     deferred = {tx_hash for tx_hash, _ in _decoded(logs, "ShareLoans", "PaymentDeferred")}
     repaid = {
         tx_hash: fields["interestUsd6"] + fields["principalUsd6"]

@@ -20,7 +20,7 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""Above this many contracts, events are read separately, so that they do not displace others."""
+"""The client follows at most this many contracts, so that they do not displace its others."""
 
 _Events = tuple[DecodedEvent, ...]
 

@@ -40,7 +40,7 @@ from rackstream.types import Address, ClusterId
 
 POLL_SECONDS: Final = 60
 ADMISSION_SECONDS: Final = 30 * SECONDS_A_DAY
-"""The expiry of an admission is a notice for this long before and after it."""
+"""An admission's expiry is shown as a notice for this long before and after it."""
 
 _Offer = PostedShareOffer | PostedLoanOffer
 
@@ -166,8 +166,9 @@ class NoticePolls:
 def _for_voter(
     notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
 ) -> Iterator[Notice]:
-    """Adapt vote notices to a holder: drop requests that it has met, and lower the severity of
-    votes that do not need it. In the `pledged` clusters, add that collateral has no vote."""
+    """Adapt vote notices to a holder. Drop those that the holder has acted on, and lower the
+    severity of those that need no action. In `pledged` clusters, add that collateral cannot
+    vote."""
     asked = {short_id(vote.proposal.id) for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:

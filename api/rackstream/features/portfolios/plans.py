@@ -201,9 +201,9 @@ class PurchasePlanner:
         return _plan(steps, proposal.all_takes, terms=[*terms, *proposal.notes])
 
     async def resume(self, purchase: Purchase, shown: Mapping[bytes, int], made: int) -> Plan:
-        """Plan the rest of a proposal that a page showed. `shown` has its units by offer, and
-        `made` is the number of its earlier trades. Raises TradeRefused rather than buy anything
-        else."""
+        """Plan the rest of a proposal that a page showed. `shown` has the units by offer, and
+        `made` counts the trades before that proposal. Raises TradeRefused if the shown trades are
+        no longer possible."""
         client = self._platform.client
         if await client.nonce_of(purchase.buyer, "pending") > await client.nonce_of(purchase.buyer):
             raise TradeRefused("Your wallet has a pending transaction. Wait until it is confirmed.")

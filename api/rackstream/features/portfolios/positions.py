@@ -175,7 +175,7 @@ def value_shares(
 
 
 def _on_order_down(row: SubscriptionRow) -> int:
-    """The part of a subscription that is paid for undelivered GPUs. Book value omits it."""
+    """The part of a subscription that is paid for undelivered GPUs, which the book value omits."""
     offering = row.offering.reading
     if offering.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
         return row.paid_usd6

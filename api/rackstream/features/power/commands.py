@@ -58,7 +58,6 @@ def _hour_option(
 
 
 def bill_options(function: Function) -> Function:
-    """Add the options for reading the price file and showing the bill."""
     options: list[Callable[[Function], Function]] = [
         click.option("--zone", callback=_zone, help="Time zone, if the file states none."),
         click.option("--unit", help="Such as USD/MWh or ct/kWh, if the file does not say."),

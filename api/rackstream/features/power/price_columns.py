@@ -79,7 +79,7 @@ class PriceFormat:
     """The format of a price file, as the user gives it.
 
     Attributes:
-        unit, zone: They count where the file states none.
+        unit, zone: Defaults for a file that states none.
         usd_rate: 10⁻⁶ dollars for one of the file's currency.
     """
 
@@ -140,7 +140,7 @@ class PriceUnit:
 
 
 def _moneys(text: str) -> set[str]:
-    """The currency of the unit in a text; without a unit, any it names, as in `SpotPriceDKK`."""
+    """The currency of a text's unit or, without a unit, those it names, as in `SpotPriceDKK`."""
     if unit := PriceUnit.find(text):
         return {unit.money}
     words = {word.casefold() for word in _MONEY.findall(text) if word != "CT"}  # Connecticut
@@ -148,9 +148,9 @@ def _moneys(text: str) -> set[str]:
 
 
 def unit_of(rows: Rows, given: str | None, cells: Iterable[str]) -> PriceUnit:
-    """The unit of the prices. `cells` are those of the columns of units and currencies.
+    """Determine the prices' unit. `cells` are the values in the unit and currency columns.
 
-    Raises Malformed, or Incoherent if the header, a cell or a title states another.
+    Raises Malformed, or Incoherent if the header, a cell or a title states a different unit.
     """
     place = rows.place("price")
     texts = [place.label] if place.is_unit_given else [place.label, *cells]

@@ -27,7 +27,7 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""A limit above wholesale price caps. It shows that the comma in 8,512 ct/kWh is decimal."""
+"""A limit above all wholesale price caps. It lets 8,512 ct/kWh be read as a decimal comma."""
 
 _DISPATCH_SECONDS: Final = 300
 """Markets dispatch every five minutes. NYISO also publishes prices between those times."""
@@ -218,7 +218,7 @@ class _Prices:
 def _signed_amounts(
     cells: Sequence[tuple[int, str]], rows: Rows, unit: PriceUnit, max_amount: int
 ) -> list[int]:
-    """Parse prices into millionths. Negative ones have a minus or, as in accounts, parentheses."""
+    """Parse prices into millionths. A minus sign or parentheses mark a negative price."""
     currency = re.compile("|".join(map(re.escape, (unit.text, *unit.signs, "$"))), re.IGNORECASE)
     signs, unsigned = [], []
     for row, cell in cells:
@@ -226,7 +226,7 @@ def _signed_amounts(
         negative = _NEGATIVE.fullmatch(text)
         signs.append(-1 if negative else 1)
         unsigned.append((row, "".join(filter(None, negative.groups())) if negative else text))
-    # Prices such as "85,12" also occur as texts in workbooks, whose lines have commas.
+    # Allow decimal commas: a workbook can hold "85,12" as text, although its lines have commas.
     has_commas = any(_DECIMAL_COMMA.fullmatch(text) for _, text in unsigned)
     amounts = parse_amounts(
         unsigned,

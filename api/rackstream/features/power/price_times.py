@@ -109,7 +109,7 @@ class PriceTimes:
             self.notes.append(f"The time zone {shown(stated)} is unclear, so --zone applies.")
 
     def _with_ends_of_days(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """Rewrite midnight as 24:00 if such rows mostly adjoin the last hour of their date."""
+        """Rewrite 00:00 as 24:00 if most such rows are next to the last hour of the same date."""
         votes = 0
         for cell, other in (*pairwise(cells), *pairwise(cells[::-1])):
             found = _MIDNIGHT.search(cell.time)
@@ -278,7 +278,8 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Apply a flag for the repeated hour. If other hours have it, it means summer time."""
+        """Apply the flag that marks a repeated hour. If other hours have it, it means summer
+        time."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]

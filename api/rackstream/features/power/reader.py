@@ -19,7 +19,7 @@ from rackstream.types import BPS, EPOCH_SECONDS
 
 REBATE: Final = "power"
 GRID_PAYMENT: Final = "curtailment"
-"""The start of a payment's reference. The first and the last epoch follow it."""
+"""The prefix of a grid payment's reference. The first and the last epoch follow it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,6 @@ class Payment:
 
 
 def period_of(epochs: range) -> str:
-    """Format a range of hours."""
     return f"from {utc(epochs.start * EPOCH_SECONDS)} to {utc(epochs.stop * EPOCH_SECONDS)}"
 
 
@@ -121,7 +120,7 @@ async def read_payments(
 ) -> list[Payment]:
     """The operators' payments for any of these hours, newest first.
 
-    Other payers do not count: anybody can pay a cent with any reference.
+    Other payers are ignored, because anybody can pay a cent with any reference.
     """
     payments = []
     async for event in platform.waterfall.newest_first(

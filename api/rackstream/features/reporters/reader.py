@@ -68,7 +68,8 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Settlement:
-    """A dispute's result. `counted` omits energy that was reported too late, despite any ruling."""
+    """A dispute's result. Whatever the ruling, `counted` omits energy that was reported too
+    late."""
 
     counted: ClusterFigures
     is_by_arbiter: bool

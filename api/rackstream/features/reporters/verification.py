@@ -32,8 +32,6 @@ from rackstream.types import UINT32_MAX, UINT256_MAX, ClusterId, Digest
 
 @dataclass(frozen=True)
 class Check:
-    """A statement that was checked, and whether it is true."""
-
     what: str
     holds: bool
 
@@ -115,7 +113,7 @@ def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
 
 
 def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> None:
-    """Raise InvalidInput for an answer about another cluster or epoch. Proofs do not catch it."""
+    """Raise InvalidInput for an answer about another cluster or epoch, whose proofs would pass."""
     bound = binding(report)
     found = ClusterFigures.unpack(bound.figures).cluster_id, bound.epoch
     if found != (cluster_id, epoch):
@@ -162,7 +160,7 @@ async def _transaction(
 
 
 async def _check_counted(platform: Platform, bound: Binding, packed: int, from_block: int) -> Check:
-    """Check that the contract counts the returned figures, or explain why it counts others."""
+    """Check that the contract uses the returned figures, or explain why it uses others."""
     figures = ClusterFigures.unpack(bound.figures)
     events = platform.oracle.newest_first(
         ["FiguresPosted", "FiguresFinal", "EnergyLapsed", "FiguresHeld", "FiguresSettled"],

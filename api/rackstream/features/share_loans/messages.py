@@ -48,7 +48,6 @@ def rate(bps: int) -> str:
 
 
 def describe_offer(offer: LoanOffer) -> str:
-    """Describe an offer to its maker."""
     text = (
         f"You offer to lend {price(offer.amount_usd6)} against shares of cluster"
         f" {offer.cluster_id}, at most {price(offer.limit_usd6_per_share)} a share, at"
@@ -110,7 +109,6 @@ def describe_phase(position: LoanPosition) -> str:
 
 
 def describe_outcome(events: Iterable[DecodedEvent]) -> str:
-    """Describe the result of a transaction from its events of ShareLoans."""
     return " ".join(filter(None, map(describe_event, events))) or "The network has confirmed it."
 
 

@@ -29,7 +29,7 @@ _MAX_WARNINGS: Final = 10
 
 
 class ShareLoanTasks(TaskFinder):
-    """Collects, reprices and releases collateral. Each due loan costs a search a few calls."""
+    """Collects, reprices and releases collateral. A search makes a few calls for each due loan."""
 
     SEARCH_SECONDS = 60
     LOOP = "share-loans"

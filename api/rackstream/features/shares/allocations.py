@@ -81,7 +81,7 @@ def read_allocations(
 
 
 def _holder(wallet: str, row: int, rows: Rows, find: Callable[[str], Signer]) -> Address | None:
-    """The wallet's address; None in a row of totals. A holder can be named Total, too."""
+    """The wallet's address; None in a row of totals. A valid address beats a name like Total."""
     if is_total(wallet):
         return None
     try:

@@ -46,7 +46,7 @@ async def apply(
             return answer
 
         challenge = await ask("challenge", kind=kind, wallet=signer.address, origin=origin)
-        # The server chooses the text, so it must not be a sign-in for another site.
+        # The server chooses the text to sign, so check that it is not a sign-in for another site.
         text, expected = str(challenge.get("message")), f"{host} wants you to sign in"
         if not text.removeprefix(f"{scheme}://").startswith(expected):
             raise Malformed("the message to sign", text, f"a sign-in for {host}")

@@ -89,7 +89,7 @@ async def revoke(
 async def issue(
     platform: Platform, issuer: Address, cluster_id: int, allocations: Mapping[Address, int]
 ) -> Plan:
-    """Issue the shares that each wallet lacks of its allocation.
+    """Issue shares until each wallet has received its allocation.
 
     Allocations are totals, so the same list can be used again, also extended or with higher
     numbers. Raises Conflict if a wallet has received more: issued shares cannot be taken back.
@@ -206,7 +206,6 @@ async def cancel_limits(platform: Platform, issuer: Address, cluster_id: int) ->
 
 
 async def allow_taker(platform: Platform, admin: Address, taker: Address) -> Plan:
-    """Let owners pledge shares to `taker`."""
     if await platform.authority.has_role(roles.ENCUMBRANCER_ROLE, taker):
         return Plan(note=f"shares could already be pledged to {taker}")
     text = f"Let owners pledge their shares to {taker}."
@@ -226,8 +225,7 @@ async def pledge(
     until: int | None = None,
     assignment: tuple[int, Address] | None = None,
 ) -> Plan:
-    """Pledge `amount` more shares. `assignment` is a number of them, and the payee of their
-    income."""
+    """Pledge `amount` more shares. `assignment` names how many pay their income to which payee."""
     share = await platform.share(cluster_id)
     text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
     if until is None:
@@ -313,7 +311,6 @@ async def lift_freeze(
 async def expire_freeze(
     platform: Platform, sender: Address, cluster_id: int, wallet: Address
 ) -> Plan:
-    """End a freeze that was not confirmed in time."""
     text = f"End the unconfirmed freeze of {wallet} in cluster {cluster_id}."
     return await _enforce(platform, "lapseFreeze", cluster_id, wallet, text=text)
 
@@ -327,7 +324,6 @@ async def propose_transfer(
     amount: int,
     reference: bytes,
 ) -> Plan:
-    """Propose to move frozen shares."""
     text = f"Propose to move {shares(amount)} shares of cluster {cluster_id} from {owner} to {to}."
     arguments = cluster_id, owner, to, amount, reference
     return await _enforce(platform, "proposeForcedTransfer", *arguments, text=text)
@@ -350,7 +346,6 @@ async def propose_recovery(
 async def act_on_order(
     platform: Platform, sender: Address, order_id: int, action: OrderAction
 ) -> Plan:
-    """Confirm, cancel or execute an order."""
     order = await reader.read_order(platform, order_id)
     text = f"{action.capitalize()} order {order_id}."
     steps = [platform.contract("Enforcement").step(f"{action}Order", order_id, text=text)]

@@ -21,8 +21,8 @@ from rackstream.types import Address
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """A share's limits and excluded countries. `limits_at` and `countries_at` are the times from
-    which the scheduled ones can be applied; None if there are none."""
+    """A share's limits and excluded countries. Scheduled changes can be applied from `limits_at`
+    and `countries_at`, which are None if no change is scheduled."""
 
     cluster_id: int
     holders: int
@@ -173,7 +173,7 @@ async def read_orders(platform: Platform) -> list[Order]:
 
 
 class OpenOrderReader:
-    """Finds the legal orders that can still be executed. If none exist, that takes one call."""
+    """Finds the legal orders that can still be executed. Without orders, it makes only one call."""
 
     def __init__(self, platform: Platform) -> None:
         self._platform = platform

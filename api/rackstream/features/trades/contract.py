@@ -11,7 +11,7 @@ from rackstream.types import Address, ClusterId
 
 @dataclass(frozen=True, slots=True)
 class ShareOffer:
-    """IShareMarket.ShareOffer. Quantities are in 10⁻⁶ shares, the price is that of a whole one."""
+    """IShareMarket.ShareOffer. Quantities are in 10⁻⁶ shares; the price is per whole share."""
 
     maker: Address
     taker: Address

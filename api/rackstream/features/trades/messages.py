@@ -59,7 +59,6 @@ def share_count(units: int) -> str:
 
 
 def describe_offer(offer: ShareOffer) -> str:
-    """Describe an offer to its maker."""
     text = (
         f"You offer to {'sell' if offer.is_sale else 'buy'} {_lot(offer, offer.shares)}, until"
         f" {utc(offer.expires_at)}."
@@ -72,7 +71,6 @@ def describe_offer(offer: ShareOffer) -> str:
 
 
 def describe_take(offer: ShareOffer, units: int) -> str:
-    """Describe a trade to its taker."""
     return f"You {'buy' if offer.is_sale else 'sell'} {_lot(offer, units)}."
 
 
@@ -98,15 +96,16 @@ def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[str]:
 
 
 def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[str]:
-    """Warnings before an order that is not filled, or whose worst price is far from the market's.
-    A single bidder can set its own side's price, so a sale is also compared with the ask."""
+    """Warn if an order cannot be filled, or if its worst price is far from the market price.
+
+    A sale is also compared with the ask, because a single bidder can set the bid price.
+    """
     prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
     warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
     return [*warnings, *([f"Warning: {_unfilled(order, takes)}"] if order.rest(takes) else [])]
 
 
 def describe_order(order: Order, takes: Sequence[Take]) -> str:
-    """Describe the total of an order's trades."""
     if not takes:
         return f"No offer to {'sell' if order.is_purchase else 'buy'} fits this order now."
     units, usd6 = units_of(takes), cost_of(takes)

@@ -62,7 +62,7 @@ class OfferDraft:
 
 
 class TradePlanner:
-    """Plans trades. Its methods raise TradeRefused, so that nothing is approved in vain.
+    """Plans trades. Its methods raise TradeRefused before any approval if the trade would fail.
 
     Raises NotFound if the deployment has no ShareMarket.
     """
@@ -254,7 +254,6 @@ class TradePlanner:
         )
 
     async def cancel(self, maker: Address, offer_id: str) -> Plan:
-        """Withdraw what is left of an offer."""
         offer = await self._find(offer_id)
         text = f"You cancel offer {short_id(offer.id)}, which has {share_count(offer.left)} left."
         action = self.market.step("cancel", astuple(offer.terms), text=text)
@@ -361,8 +360,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """The best offers, up to FAR_PERCENT worse than their side's price (in a thin market, than the
-    best offer). An order for a specific offer has no such limit."""
+    """The offers at most FAR_PERCENT worse than the market price or, in a thin market, than the
+    best offer. An order for a specific offer has no such limit."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
@@ -522,7 +521,7 @@ async def nearest_passing(
 ) -> list[int]:
     """The next smaller and the next larger quantity that would pass, if there are any.
 
-    Each rule allows one or two ranges, so these quantities are among the `bounds` of the ranges.
+    Each rule allows one or two ranges of quantities, so only the ranges' `bounds` are tried.
     """
     passing = [bound for bound in sorted(bounds) if bound > 0 and not await obstacle(bound)]
     smaller = [bound for bound in passing if bound < units]

@@ -25,7 +25,7 @@ ID_DIGITS: Final = 20
 another offer whose id begins the same way."""
 
 REAL_USD6: Final = 1_000 * UNIT
-"""A price counts only if this amount can be traded at it, so small offers cannot move it."""
+"""Only offers and trades of this size set a price, so that small ones cannot move it."""
 
 _MAX_SMALLEST_USD6: Final = 10 * REAL_USD6
 """An offer with a larger minimum trade sets no price, since nobody is likely to take it."""
@@ -62,7 +62,7 @@ class CoveredOffer:
 
 @dataclass(frozen=True, slots=True)
 class ShareTrade:
-    """A trade. `number` counts those of its cluster from 1."""
+    """A trade. `number` is its position among its cluster's trades, from 1."""
 
     number: int
     offer_id: bytes
@@ -81,7 +81,7 @@ class Quotes:
 
     Attributes:
         ask_usd6, bid_usd6: The worst price in the best offers that together reach REAL_USD6.
-        last_usd6: Of the last trade of that size. Two friends can still set it.
+        last_usd6: The price of the last trade of that size. It can still be manipulated.
     """
 
     ask: CoveredOffer | None
@@ -93,9 +93,10 @@ class Quotes:
 
 @dataclass(frozen=True, slots=True)
 class TradeBook:
-    """All offers, oldest first. By cluster: the offers that may be open, trades by number, and the
-    number of the last trade of REAL_USD6 or more. By account: the cluster and number of its trades,
-    and the clusters in which it has offered to buy.
+    """All offers (oldest first) and trades, with indexes.
+
+    By cluster: the offers that may be open, the trades, and the last trade of REAL_USD6 or more. By
+    account: its trades, and the clusters in which it has offered to buy.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
@@ -106,7 +107,6 @@ class TradeBook:
     bidders: Groups[Address, ClusterId, None] = field(default_factory=Groups)
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> list[PostedShareOffer]:
-        """The open offers of one cluster, or of all."""
         clusters = self.standing.names() if cluster_id is None else [cluster_id]
         offers = (offer for cluster in clusters for offer in self.standing.of(cluster).values())
         return [offer for offer in offers if offer.is_open(now)]
@@ -120,7 +120,7 @@ class TradeBook:
         )
 
     def after(self, events: Iterable[DecodedEvent], now: int) -> TradeBook:
-        """The book after further events, the last of which happened at the second `now`."""
+        """A new book with these events applied. The last event happened at the second `now`."""
         book = TradeBook(
             dict(self.offers),
             Groups(self.standing),
@@ -192,8 +192,8 @@ class ShareOfferReader:
         is_sale: bool,
         taker: Address | None = None,
     ) -> AsyncIterator[CoveredOffer]:
-        """One cluster's open sales or purchases that `taker`, or else anyone, can take, the best
-        first. A maker's funds count once, and are read only as far as the caller goes."""
+        """Yield a cluster's open offers of one side that `taker` (default: anyone) can take, the
+        best first. A maker's funds are read lazily, and are shared between its offers."""
         side = [
             offer
             for offer in offers
@@ -361,7 +361,7 @@ class TradeCache:
     async def best_offers(
         self, block: Block, cluster_id: int, *, is_sale: bool, taker: Address | None = None
     ) -> AsyncIterator[CoveredOffer]:
-        """The offers of one side that `taker`, or else anyone, can take, the best first."""
+        """The offers of one side that `taker` (default: anyone) can take, the best first."""
         offers = (await self.book(block)).open_offers(block.time, cluster_id)
         return self.reader.best_offers(offers, block.number, is_sale=is_sale, taker=taker)
 

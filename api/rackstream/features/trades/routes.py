@@ -76,8 +76,8 @@ routes: Final = Routes(
 
 @routes.wallet("/order")
 async def get_order(request: Request, address: str, takes: str = "") -> Response:
-    """The next transaction of an order. Its first answer fixes the `takes`, so that later steps
-    make only the trades that were reviewed."""
+    """Return the next transaction of an order. The page sends back the `takes` of the first answer,
+    so that later steps make only the trades that the user reviewed."""
     taker, planner = parse_address(address, "address"), _planner(request)
     if takes:
         left = await planner.still_open(parse_takes(takes))

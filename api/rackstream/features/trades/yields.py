@@ -73,8 +73,8 @@ class ShareYield:
 
 @dataclass(frozen=True, slots=True)
 class PricedCluster:
-    """A cluster and its market. `earlier_usd6` is what its holders were assigned until 30 days ago;
-    None if the period begins when it went live. `income` is None while it is being read."""
+    """A cluster and its market prices. `earlier_usd6` is the holders' total income as of 30 days
+    ago; None if the yield's period starts at going live. `income` is None while it loads."""
 
     cluster: ClusterPage
     quotes: Quotes
@@ -90,7 +90,7 @@ class PricedCluster:
         return self.yield_at(self.price_usd6)
 
     def yield_at(self, price_usd6: int | None) -> ShareYield | None:
-        """The yield at a price; None without one, in the first hour, or if not in operation."""
+        """The yield at a price. None without a price, in the first hour, or if not in operation."""
         reading, now = self.cluster.reading, self.cluster.now
         age = _age(reading, now)
         if not (price_usd6 and reading.share and reading.share.supply and age >= EPOCH_SECONDS):
@@ -115,7 +115,7 @@ async def read_prices(
     reading: BlockReader,
     clusters: Sequence[ClusterReading],
 ) -> list[PricedCluster]:
-    """Raises the errors of `ChainClient.request`."""
+    """Read the clusters' prices and yields. Raises the errors of `ChainClient.request`."""
     now = reading.block.time
     old = [cluster.id for cluster in clusters if _age(cluster, now) > PERIOD_SECONDS]
     earlier, quotes, paid = await asyncio.gather(

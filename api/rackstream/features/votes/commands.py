@@ -171,7 +171,6 @@ async def hand_over(run: Run, cluster_id: int) -> None:
 
 
 def _say_outcome(run: Run, sent: Sent) -> None:
-    """Print the result of the last transaction."""
     from rackstream.features.votes.messages import describe_outcome
 
     if not sent:

@@ -55,7 +55,7 @@ _NO_IS_SILENCE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """One call of a proposal. `call` is the Vehicle's call that it answers, if it does.
+    """One call of a proposal. If it consents or objects to a Vehicle's call, that is `call`.
 
     `effect` says what changes in dollars, and `rule` who else has a say. Both describe the present,
     so they are empty once a proposal is over.
@@ -69,7 +69,6 @@ class Decision:
     objects: bool = False
 
     def lines(self) -> list[str]:
-        """The title, then the rest, indented."""
         rest = [f"{name}: {value}" for name, value in self.details]
         rest += filter(None, (self.effect and f"In dollars: {self.effect}", self.rule))
         return [self.title, *(f"  {line}" for line in rest)]

@@ -112,7 +112,6 @@ def describe_waiting(vote: Waiting) -> str:
 
 
 def describe_outcome(event: DecodedEvent) -> str:
-    """Describe the result of a transaction from its event."""
     fields = event.fields
     match event.name:
         case "DelegateChanged" if fields["toDelegate"] == ZERO_ADDRESS:

@@ -269,7 +269,7 @@ def _call_of(seat: Seat, wanted: Answer | TrusteeRequest) -> VehicleCall:
 
 
 async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | None:
-    """The delegation that a proposer needs first. Raises VoteRefused if it would not suffice."""
+    """The delegation that a proposer needs first. Raises VoteRefused if it gives too few votes."""
     trustee = roles.over(roles.TRUSTEE, seat.cluster_id)
     if await seat.vehicle.sponsor() == proposer:
         return None

@@ -61,7 +61,7 @@ class NoVote(NotFound):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """The holders' office in a Vehicle. Before release 0.4.0 it is the sponsor's (`is_sponsor`)."""
+    """The holders' office in a Vehicle. Before release 0.4.0, they hold the sponsor's office."""
 
     cluster_id: ClusterId
     vehicle: Vehicle
@@ -83,7 +83,7 @@ class RelatedDelegation:
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """A proposal, with votes in 10⁻⁶ shares. Before the snapshot, `quorum` follows the supply.
+    """A proposal, with votes in 10⁻⁶ shares. Until the snapshot, `quorum` changes with the supply.
 
     `description` is the proposer's text. It can be any bytes, and may not match the calls.
     """
@@ -114,7 +114,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A sale that needs an objection: the holders have made none, or theirs `lapses_at` soon."""
+    """A sale that holders must object to: they have not, or their objection `lapses_at` soon."""
 
     cluster_id: ClusterId
     call: PendingCall
@@ -130,7 +130,8 @@ class Votes:
     calls: Sequence[PendingCall]
 
     def due_objections(self, now: int) -> Iterator[DueObjection]:
-        """The needed objections that no open proposal covers. Only release 0.4.0 needs any."""
+        """The objections that are needed and not yet proposed. Only release 0.4.0 needs
+        objections."""
         decisions = [each for vote in self.proposals if vote.is_open for each in vote.decisions]
         proposed = {each.call.id for each in decisions if each.call and each.objects}
         for call in self.calls:

@@ -51,8 +51,8 @@ routes: Final = Routes(
 async def votes_page(
     request: Request, cluster_id: str, voter: Annotated[str, Query(alias="for")] = ""
 ) -> Response:
-    """A cluster's proposals, and the calls that holders can answer. The page leaves out what the
-    `voter` has done."""
+    """Show a cluster's proposals, and the calls that holders can answer. Actions that `voter` has
+    already taken are left out."""
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     number, loans = reading.known(parse_id(cluster_id)), site.get(LoanCache)

@@ -55,8 +55,8 @@ class Connection:
     current: Callable[[], Release] = contract_releases.newest
 
     read_notices: _ReadTerms | None = None
-    """Returns the notices of the clusters that a plan `invests_in`, as terms. It comes from
-    `cli/`, which knows the features."""
+    """A function that returns the notices of the clusters that a plan `invests_in`, as terms.
+    `cli/` supplies it, because the kit cannot import features."""
 
     apply_url: str | None = None
     """The platform's page for applying for admission."""
@@ -70,8 +70,8 @@ class Connection:
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
     def complete_hints(self, text: str) -> str:
-        """Add `options` to each command in backticks, so that it can be pasted as it is. Name the
-        page for applying."""
+        """Add `options` to each command in backticks, so that it can be pasted as it is. Also
+        insert the URL of the admission page."""
         if self.apply_url:
             text = text.replace(HOW_TO_APPLY, f"Apply at {self.apply_url}")
 
@@ -91,11 +91,10 @@ def choose_connection(
     deployments: str | None,
     account: str | None,
 ) -> Connection:
-    """The connection for these options. Raises ConfigurationError if there is none.
+    """Choose the connection for these options. Raises ConfigurationError if there is none.
 
-    A node from an option or the environment replaces the profile in use as a whole, since that
-    profile's record and account may belong to another chain. A named profile outranks the
-    environment.
+    If an option or the environment names a node, the current profile is ignored, because its record
+    and account may belong to another chain. An explicit `profile` overrides the environment.
     """
     if rpc_url is not None and network is not None:
         raise ConfigurationError("--rpc-url and --network exclude each other")
@@ -126,7 +125,7 @@ def choose_connection(
 
 
 def node_urls(text: str) -> list[str]:
-    """The URLs in a list with commas. Raises ConfigurationError unless all are http or https."""
+    """Split a comma-separated list of URLs. Raises ConfigurationError unless all are HTTP(S)."""
     return [require_http(part.strip()) for part in text.strip(", ").split(",")]
 
 

@@ -1,4 +1,4 @@
-"""Values for `--json`."""
+"""Converts values for `--json`."""
 
 from __future__ import annotations
 

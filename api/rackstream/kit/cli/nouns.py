@@ -75,7 +75,7 @@ class Group(click.Group):
         return super().resolve_command(ctx, args)
 
     def suggestions(self, ctx: click.Context, name: str) -> list[str]:
-        """Whole commands that the user may have meant."""
+        """The full commands that a mistyped name may have meant."""
         similar = get_close_matches(name, self.list_commands(ctx), n=2)
         return [f"{ctx.command_path} {other}" for other in similar]
 
@@ -90,7 +90,7 @@ class Verb(click.Command):
         super().__init__(name, params=[*self.own, *self._shared], help=action.__doc__)
 
     async def call(self, run: Run, **options: Any) -> None:
-        """Run the verb from an old spelling or the library. Missing options get their defaults."""
+        """Run the verb for a legacy command or the library. Missing options get their defaults."""
         optional = [parameter for parameter in self.own if not parameter.required]
         defaults = click.Command(self.name, params=optional).make_context(self.name, []).params
         await self.action(run, **{**defaults, **options})
@@ -140,8 +140,8 @@ class Noun(Group):
     def sends(
         self, name: str, *, signer: str, deploys: bool = False, check: Check = "code"
     ) -> Callable[[Action], Verb]:
-        """Declare a verb that sends plans. `signer` names who may, as in "the issuer". With
-        `deploys`, it takes `--deployer`."""
+        """Declare a verb that sends plans. `signer` says who may sign, such as "the issuer". With
+        `deploys`, the verb takes `--deployer`."""
         return self._verb(name, Needs(signer, True, deploys, check))
 
     def _verb(self, name: str, needs: Needs) -> Callable[[Action], Verb]:

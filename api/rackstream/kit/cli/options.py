@@ -107,7 +107,7 @@ class Wallet(click.ParamType):
 
 
 def cluster_argument(function: Function) -> Function:
-    """`CLUSTER`, the id of a cluster. The old spellings have it as `--cluster`."""
+    """Add the argument `CLUSTER`, a cluster's id. Legacy commands call it `--cluster`."""
     return click.argument("cluster_id", metavar="CLUSTER", type=ID)(function)
 
 
@@ -131,7 +131,7 @@ def epoch_option(function: Function) -> Function:
 
 
 def again_option(function: Function) -> Function:
-    """`--again`, for plans that can have `done_before`."""
+    """Add `--again`, which repeats a plan that is marked `done_before`."""
     return click.option("--again", is_flag=True, help="Do it even if you did the same before.")(
         function
     )

@@ -18,8 +18,8 @@ from rackstream.errors import ConfigurationError
 
 @dataclass(frozen=True)
 class Profile:
-    """`rpc_url` may list several nodes, separated by commas. `deployments` is an absolute folder
-    or a URL; `account` is an alias. `apply_url` is the platform's page for applying."""
+    """A named connection. `rpc_url` lists nodes, separated by commas. `deployments` is an absolute
+    folder or a URL, `account` an alias, and `apply_url` the admission page."""
 
     rpc_url: str = field(repr=False)
     chain_id: int

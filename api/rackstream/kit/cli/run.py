@@ -60,7 +60,7 @@ class _Stopped(Exception):
 
 
 class Run(Observer):
-    """The context of a verb. Old spellings that never ask for confirmation set `asks` to False."""
+    """The context of a verb. `asks` is False for legacy commands that need no confirmation."""
 
     def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
         self.platform = platform
@@ -111,7 +111,7 @@ class Run(Observer):
     async def wait_for_pending(self) -> None:
         """Wait for the pending transactions of the account and the deployer. Raises NotMined."""
         client, mode = self.platform.client, self.mode
-        # An old spelling may only read, and then needs no account.
+        # A legacy command may only read, and then needs no account.
         if mode.sender or self.connection.account or client.chain_id == LOCAL_CHAIN_ID:
             self.had_pending = await wait_until_idle(client, self.address, self.warn)
         if mode.deployer is not None:
@@ -127,12 +127,12 @@ class Run(Observer):
         first: Callable[[], None] | None = None,
         recheck: Callable[[], Awaitable[None]] | None = None,
     ) -> Sent:
-        """Show a plan, ask, and send it. A plan without steps prints its note and returns an empty
-        result. With `--dry-run` or `--from`, the command ends here.
+        """Show a plan, ask for confirmation, and send it.
 
-        `first` is an action off the chain. It runs after the question and before the steps, also if
-        there are none, and never with `--dry-run`. `recheck` raises if the plan has become wrong
-        while the question was open.
+        A plan without steps prints its note and returns an empty result. With `--dry-run` or
+        `--from`, the command ends here. The callback `first` does off-chain work after the
+        confirmation and before the steps. It runs even without steps, but never with `--dry-run`.
+        The callback `recheck` raises if the plan became invalid while the user was deciding.
         """
         self._is_again, self._first, self._recheck = again, first, recheck
         mode = self.mode
@@ -223,7 +223,7 @@ class Run(Observer):
         self._accepted = {*(self._accepted or ()), *terms}
 
     async def _hand_over(self, plan: Plan) -> None:
-        """End the command with the unsigned steps."""
+        """Output the unsigned steps instead of sending them, and end the command."""
         self._do_first()
         if plan.is_independent:
             await simulate(self.platform, plan.steps, self.address)

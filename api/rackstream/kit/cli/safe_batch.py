@@ -37,7 +37,7 @@ def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:
 
 
 def checksum(batch: object) -> str:
-    """The checksum without which the Transaction Builder warns that the file was modified."""
+    """The batch's checksum. Without it, the Transaction Builder warns of a modified file."""
     return to_hex(keccak256(_canonical(batch).encode()))
 
 

@@ -1,8 +1,8 @@
-"""Server-sent events: an answer of the API again after each final block that changes it.
+"""Server-sent events that repeat an API answer after each final block that changes it.
 
-Income that streams as announced is no change, because clients know the rates. An event's id is the
-block's number and a digest of what could change. A client that comes back with `Last-Event-ID`
-therefore gets the present state only if it differs, from any server and after any time.
+Income that grows at the announced rates sends no event, because clients can compute it. An event's
+id is the block's number and a digest of the state. So a client that reconnects with
+`Last-Event-ID`, to any server and at any time, gets the current state only if it has changed.
 
 While nothing changes, a comment every HEARTBEAT_SECONDS shows that the connection is alive.
 """

@@ -1,7 +1,7 @@
 """Parses the numbers of forms. A field accepts what the pages print, such as "1,000 shares".
 
-On a page a comma before three digits separates thousands, because the page writes them so. A price
-is the exception. The functions raise Malformed.
+A comma before three digits separates thousands, as on the pages. In a price it is refused as
+ambiguous. The functions raise Malformed.
 """
 
 from __future__ import annotations

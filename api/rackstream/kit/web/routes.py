@@ -17,7 +17,7 @@ from rackstream.kit.web.wallet import WalletRoute
 from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
-"""The number of rows that a page shows of a list that anybody can extend. The API has all."""
+"""The most rows that a page shows of a list that anybody can extend. The API returns all."""
 
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
@@ -62,7 +62,7 @@ class Routes:
         tag: str = "",
         reads_chain: bool = True,
     ) -> Callable[[_Endpoint], _Endpoint]:
-        """A route that returns `answer` of a `model`, or a problem with one of the `errors`.
+        """Declare a REST route that returns a `model` through `answer`, or one of the `errors`.
 
         Every route can also answer 422 and 503, and 502 if it reads the chain.
         """

@@ -93,8 +93,9 @@ class Site:
         index_block: int | None = None,
         **values: object,
     ) -> HTMLResponse:
-        """Render a template. Browsers do not keep it, because its amounts grow. Its footer names
-        the block of `reading`, and that of the figures from the index.
+        """Render a template as a page that browsers must not cache, because its amounts grow.
+
+        The footer names the block of `reading`, and the block of the figures from the index.
         """
         now = None if reading is None else max(self.clock.now_ms() / 1_000, reading.block.time)
         text = self.render(template, now=now, reading=reading, index_block=index_block, **values)

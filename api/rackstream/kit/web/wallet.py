@@ -68,9 +68,10 @@ class WalletRoute(APIRoute):
 
 
 async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
-    """A plan's first step, with its `review` as HTML, and as `text` with one term a line. If it
-    `hasMore`, the script asks for the plan again once the step is done, with these `fields`
-    changed. `web/outcomes.py` must know the step's function.
+    """Answer with a plan's first step, its `review` as HTML, and its terms as lines of `text`.
+
+    If the answer says `hasMore`, the script requests the plan again after the step, with the
+    answer's `fields` in the query. `web/outcomes.py` must know the step's function.
 
     The query's `signer` is the account that pays the network fee. With `batch`, its wallet sends
     all `calls` at once (EIP-5792), and with `batch=sponsored` it can also use a paymaster.
@@ -146,8 +147,8 @@ def _listed(line: str) -> str:
 async def simulated_step(
     request: Request, planner: Callable[..., Awaitable[Plan]], *arguments: object
 ) -> Response:
-    """The next step of `planner(platform, account, *arguments)` for the path's account, after a
-    simulation of the whole plan."""
+    """Build a plan with `planner(platform, account, *arguments)` for the account in the path,
+    simulate all of it, and answer with its next step."""
     platform = site_of(request).platform
     account = parse_address(request.path_params["address"], "address")
     plan = await planner(platform, account, *arguments)

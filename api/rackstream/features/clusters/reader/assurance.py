@@ -55,7 +55,7 @@ class Assurance:
 async def read_assurance(
     platform: Platform, cluster_id: int, gpu_model: str, block: Block
 ) -> Assurance:
-    """Read a cluster's assurance. No request is needed unless `gpu_model` promises attestation."""
+    """Read a cluster's assurance. The chain is queried only if `gpu_model` promises attestation."""
     if split_name(gpu_model).family is None:
         return Assurance()
     registry = platform.registry

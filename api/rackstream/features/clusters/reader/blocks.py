@@ -141,8 +141,8 @@ class ChainReader:
         return await self._latest.get()
 
     async def since(self, block: int) -> BlockReader:
-        """The newest final block. If that is before `block`, which has a visitor's transaction, the
-        newest block of all."""
+        """A reader of the newest final block, or of the newest mined block if `block` is not final
+        yet. Visitors thus see the effect of their transaction in `block` at once."""
         reading = await self.latest()
         # Another visitor may have started this read before `block` was mined.
         for _ in range(2):
@@ -155,7 +155,7 @@ class ChainReader:
         return await self._read(await self._client.block(), held)
 
     async def _held_until(self, owner: Address, block: Block) -> set[ClusterId] | None:
-        """Combine `held`, which knows only final blocks, with the events of later blocks."""
+        """Add the clusters from events of non-final blocks to those that `held` returns."""
         assert self._held is not None
         assert self._last is not None, "`since` has read a final block"
         final = self._last.block
@@ -166,7 +166,6 @@ class ChainReader:
         return None if held is None else {*held, *received}
 
     async def block(self, number: int) -> Block:
-        """An earlier block's header."""
         return await self._blocks.get(number)
 
     async def _read_latest(self) -> BlockReader:
@@ -209,7 +208,7 @@ class BlockReader:
     _turns: Turns
 
     def known(self, cluster_id: int) -> ClusterId:
-        """The id, if there is such a cluster. Raises UnknownCluster."""
+        """Validate a cluster id and return it. Raises UnknownCluster."""
         if not 1 <= cluster_id <= self.cluster_count:
             raise UnknownCluster(cluster_id)
         return ClusterId(cluster_id)
@@ -225,7 +224,6 @@ class BlockReader:
         return await map_concurrently(self._cluster, wanted, _PARALLEL_CLUSTERS)
 
     async def by_id(self, cluster_ids: Iterable[int]) -> dict[int, ClusterReading]:
-        """Read the clusters with these ids. Raises UnknownCluster."""
         found = await map_concurrently(self.cluster, sorted(set(cluster_ids)), _PARALLEL_CLUSTERS)
         return {cluster.id: cluster for cluster in found}
 
@@ -381,7 +379,7 @@ def news_of_cluster(reading: ClusterReading) -> ClusterReading:
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """The parts of a holding that trigger an update: not its growing income or its GPUs."""
+    """The parts of a holding whose change triggers an update. Income and GPUs are excluded."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

@@ -58,7 +58,7 @@ async def late_test_warning(platform: Platform, cluster_id: int) -> str | None:
     ends_at = epoch_end(await vehicle.read("testEndsWith"))
     deliver_by = (await platform.contract(OFFERING).read("termsOf", cluster_id)).deliverBy
     if await governance_of(vehicle):
-        # Going live added this margin. A test can be evaluated in it, but must end before it.
+        # Going live added this margin. The test must end before it, but can be evaluated in it.
         deliver_by -= await vehicle.read("DISPUTE_MARGIN_SECONDS")
         is_in_time, parties = ends_at <= deliver_by, "Sponsor, trustee and holders"
     else:
@@ -87,7 +87,7 @@ def dispute_risk(cluster_id: int, deliver_by: int) -> str:
 
 
 async def is_issuer_fixed(platform: Platform, cluster_id: int, block: At = "latest") -> bool:
-    """Whether the issuer is irreplaceable. That is never so before release 0.6.0."""
+    """Whether the issuer cannot be replaced. Always false before release 0.6.0."""
     try:
         return bool(await platform.registry.read("isIssuerFixed", cluster_id, block=block))
     except ContractReverted:

@@ -58,8 +58,10 @@ async def find_claims(
     limit: int | None = None,
     block: At = NEXT_BLOCK,
 ) -> Claims:
-    """Claims of `owner`'s income, MAX_CLAIMS clusters in each step. With `limit`, only that many
-    clusters are claimed: those with the largest amounts."""
+    """Plan the claims of `owner`'s income, with up to MAX_CLAIMS clusters in each step.
+
+    With `limit`, only that many clusters are claimed, the largest amounts first.
+    """
 
     async def simulate(cluster_id: ClusterId) -> int | ContractReverted:
         try:
@@ -97,9 +99,9 @@ async def find_claims(
 
 
 async def plan_claim(platform: Platform, owner: Address, cluster_ids: Sequence[ClusterId]) -> Plan:
-    """One transaction for a browser wallet, with the amounts of the newest block.
+    """Plan a claim as one transaction for a browser wallet, with the newest block's amounts.
 
-    Raises TransactionRefused if no cluster can pay, UnknownCluster.
+    Raises UnknownCluster, or TransactionRefused if no cluster can pay.
     """
     shares = await shares_of(platform, cluster_ids)
     claims = await find_claims(platform, owner, shares, limit=MAX_CLAIMS, block="latest")
@@ -204,7 +206,7 @@ def describe_outcome(
 
 
 def skipped_claims(platform: Platform, logs: Sequence[Log]) -> dict[ClusterId, ContractReverted]:
-    """The clusters that refused to pay in a mined claim of several."""
+    """The clusters that refused to pay, according to the logs of a multi-cluster claim."""
     if "HolderDesk" not in platform.deployment.contracts:
         return {}
     return {

@@ -21,8 +21,8 @@ from rackstream.types import Address
 
 
 async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
-    """Raise Conflict unless `sender` is the operator that was appointed first, or the issuer of a
-    cluster without operators."""
+    """Raise Conflict unless `sender` is the cluster's first appointed operator or, if it has no
+    operator, its issuer."""
     operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
     importer = operators[-1] if operators else await platform.registry.read("issuerOf", cluster_id)
     if sender != importer:
@@ -41,8 +41,8 @@ async def plan_import(
     due: dict[Line, int],
     nonce: int | None = None,
 ) -> Plan:
-    """Plan one payment for each line. `nonce` is the sender's next nonce, read before the past
-    payments were. Raises InsufficientFunds."""
+    """Plan one payment for each line. The caller must read the sender's next `nonce` before it
+    reads the past payments. Raises InsufficientFunds."""
     if not due:
         return Plan(note="nothing sent: the statement has no new line")
     waterfall, total = platform.waterfall, sum(due.values())

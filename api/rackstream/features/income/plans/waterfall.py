@@ -51,7 +51,6 @@ async def plan_payment(
 
 
 async def plan_distribution(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Split a cluster's income between operator, lenders, reserve and holders."""
     text = f"Distribute the income of cluster {cluster_id}."
     return Plan.of(
         replace(platform.waterfall.step("distribute", cluster_id, text=text), spare_gas=_SPARE_GAS),

@@ -35,8 +35,8 @@ class Comparison:
         due: The amount to pay for each line.
         paid: The number of lines that are paid as the file states them.
         paid_usd6: The part of all lines that is paid.
-        changed: A sentence for each paid line that the file now states otherwise.
-        renamed: The reference under which a line was paid, where that is not its own.
+        changed: A sentence for each paid line that the file now states differently.
+        renamed: The reference under which a line was paid, if it differs from the line's.
     """
 
     due: dict[Line, int] = field(default_factory=dict)

@@ -1,7 +1,7 @@
 """Sorts the rows of a table into income, refunds and the rest.
 
-A known format says what each row is. In any other table, every cell that is not read is looked at
-too, and one that could change the sum stops the import.
+A known format defines the kind of each row. In any other table, the unused cells are checked too,
+and the import stops if such a cell could change the sum.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class Entry:
     """A row. `cells` has its columns by key, and their amounts have neither sign nor currency.
 
     Attributes:
-        reason: Why it is no income.
-        total_label: A cell that begins as the label of a total does.
+        reason: Why the row is not income.
+        total_label: A cell that looks like the label of a total.
     """
 
     row: int
@@ -131,7 +131,7 @@ def _kind(
     is_paid = (
         not status or verdicts.get(status.casefold()) or re.fullmatch(form.paid, words(status))
     )
-    # A refund counts from the moment it is ordered.
+    # A refund is deducted even while it is pending.
     is_ordered = kind in (Kind.ADJUSTMENT, Kind.OUTGOING) and words(status) == "pending"
     if not (is_paid or is_ordered or kind is Kind.OTHER):
         return Kind.OTHER, f"status {shown(status)}"
@@ -155,7 +155,7 @@ def _check_unread(
     verdicts: Mapping[str, bool],
     row: int,
 ) -> None:
-    """Refuse a row of income if a cell that is not read contradicts that."""
+    """Refuse an income row if one of its unused cells suggests that it is not plain income."""
     for name, text in cells.items():
         if not text or len(text) > _WORD_CHARS or verdicts.get(text.casefold()):
             continue

@@ -30,7 +30,7 @@ REFERENCES_OF_0_4: Final = (
     "reference|ref|invoice|invoice number|invoice no|invoice id|id|transaction id"
     "|balance transaction id|number|referenz"
 )
-"""Release 0.4.0 paid a row under the first of these columns. Never change them."""
+"""Release 0.4.0 took a row's reference from the first of these columns. Never change them."""
 
 REQUIRED: Final = ("date", "amount", "reference")
 _NAMES: Final = {
@@ -96,7 +96,7 @@ class Format:
     Attributes:
         marks: A header with all these names is of this format.
         names: The columns whose names differ from the usual ones; "" if it has none.
-        kinds: The first pattern that matches a row's kind counts.
+        kinds: Patterns for a row's kind. The first match wins.
         paid: The statuses of rows whose money has arrived.
     """
 

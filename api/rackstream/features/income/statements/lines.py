@@ -18,7 +18,7 @@ class Line:
     """An amount that was earned in `days`, which count from 1970.
 
     Attributes:
-        parts: References of lines that it includes, and whose payments count for it.
+        parts: References of lines that it includes, and whose payments are credited to it.
         whole: The reference of a line that includes it.
         aliases: Other references under which it may have been paid.
     """
@@ -39,7 +39,7 @@ class Summary:
         columns: The name of each column that was used, by its key.
         total_usd6: The file's positive amounts: the sum of the lines and of `left_out`.
         left_out: Amounts by reason.
-        withdrawn: The reason for each reference that the file lists, but that brings nothing.
+        withdrawn: The listed references that yield no income, each with the reason.
     """
 
     format: str

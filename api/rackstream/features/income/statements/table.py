@@ -48,11 +48,11 @@ _REFUND: Final = re.compile("negative|refund|ckzahl|charge|disput|credit", re.IG
 
 @dataclass(frozen=True)
 class Choices:
-    """The user's answers to what a table does not say.
+    """The user's settings for facts that a table leaves open.
 
     Attributes:
         days: The period of a row that states none. It ends with the row's date.
-        verdicts: Whether the rows that have a cell with this text, in lower case, are income.
+        verdicts: Maps a cell's lower-case text to whether rows with that cell are income.
         adds_instalments: Whether rows with one reference are parts of one line.
     """
 
@@ -203,7 +203,8 @@ class TableReader:
         return kept
 
     def _require_known_kinds(self, found: Sequence[Entry]) -> None:
-        """Raise TableRefused for rows of a doubtful kind, unless all incoming rows have it."""
+        """Raise TableRefused for a row of unknown kind, unless all incoming rows share that
+        kind."""
         incoming = [entry for entry in found if entry.kind in (Kind.INCOME, Kind.UNKNOWN)]
         kinds = sorted({entry.cells["kind"] for entry in incoming} - {""})
         for entry in incoming:
@@ -311,7 +312,7 @@ class TableReader:
     def _with_refunds(
         self, lines: Sequence[Line], found: Sequence[Entry], amounts: Mapping[int, int]
     ) -> list[Line]:
-        """Deduct refunds from the lines. A reversal names its line, or the refund it undoes."""
+        """Deduct refunds from the lines. A reversal refers to a line, or to an earlier refund."""
         taken = dict.fromkeys(lines, 0)
         named = {line.reference: line for line in lines}
         for entry in found:
@@ -349,8 +350,10 @@ def _reference(text: str, row: int) -> str:
 
 
 def _spelled(text: str) -> str:
-    """Normalise a reference that a spreadsheet may have reformatted. Paid lines are found by the
-    result, so this function must never change."""
+    """Normalise a reference that a spreadsheet may have reformatted.
+
+    The result identifies lines that are already paid, so this function must never change.
+    """
     text = re.sub(r"""^'|^="(.*)"$""", r"\1", text)
     number = re.fullmatch(r"0*(\d+)(?:[.,]0+)?", text)
     return number[1] if number else text

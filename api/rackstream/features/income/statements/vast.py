@@ -26,7 +26,7 @@ def is_vast(start: Sequence[str]) -> bool:
 
 
 def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[Line], Summary]:
-    """Read the earnings of the machines `own`, or of the file's only one. Raises TableRefused."""
+    """Read the earnings of the machine ids `own`, or of the only machine. Raises TableRefused."""
     by_day, by_machine = _sums(text)
     found, summary = _lines(by_day, by_machine, own), Summary("Vast.ai’s earnings")
     others = sum(usd6 for machine, usd6 in by_machine.items() if own and machine not in own)

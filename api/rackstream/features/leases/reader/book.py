@@ -126,7 +126,7 @@ class LeaseBook:
         return earned - self.passed_usd6.get(cluster_id, 0)
 
     def after(self, events: Iterable[DecodedEvent]) -> LeaseBook:
-        """The book after further events."""
+        """A new book with these events applied."""
         book = LeaseBook(
             dict(self.offers), dict(self.leases), dict(self.passed_usd6), dict(self.owed_usd6)
         )
@@ -149,7 +149,7 @@ class LeaseBook:
                 offer = self.offers[fields["offerId"]].offer
                 self.leases[fields["leaseId"]] = _rented(event, offer)
             case "Transfer":
-                # A token is minted before its `Rented`.
+                # A lease's token is minted before its `Rented` event.
                 if (lease := self.leases.get(fields["tokenId"])) is not None:
                     self.leases[lease.lease_id] = replace(lease, holder=fields["to"], ssh_key=b"")
             case "RentPassed":
@@ -157,7 +157,7 @@ class LeaseBook:
             case "RefundDeferred":
                 self.owed_usd6[fields["holder"]] = fields["owedUsd6"]
             case "RefundPaid":
-                # Part of the refund can remain owed until a wallet is recovered.
+                # Part of the refund can remain owed until a lost wallet is replaced.
                 if left := self.owed_usd6.pop(fields["holder"]) - fields["amountUsd6"]:
                     self.owed_usd6[fields["holder"]] = left
             case _:

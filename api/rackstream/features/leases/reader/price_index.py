@@ -40,7 +40,7 @@ METHOD: Final = (
 
 @dataclass(frozen=True, slots=True)
 class IndexedLease:
-    """A lease that counts for the index. `block` has its `Rented` event."""
+    """A lease that is included in the index. `block` is the block of its `Rented` event."""
 
     lease_id: int
     block: int
@@ -117,7 +117,7 @@ class NewLeaseReader:
             )
 
     async def read(self, book: LeaseBook, block: Block) -> list[IndexedLease]:
-        """The leases that were rented in the window before `block`. `book` is that block's."""
+        """The leases that were rented in the window before `block`, given the `book` at `block`."""
         leases = await self._rented_after(book, block.time - WINDOW_DAYS * SECONDS_A_DAY)
         declared = await self._relations.until(block.number) if leases and self._relations else []
         related = {(event.fields["clusterId"], event.fields["account"]) for event in declared}

@@ -73,7 +73,7 @@ class _StatementPoll:
 
 
 class StatementCollector:
-    """Collects from the reporters at `urls`. `domain`: from `leases_domain`."""
+    """Collects lease statements from the reporters at `urls`. `leases_domain` gives `domain`."""
 
     def __init__(self, http: httpx.AsyncClient, urls: Sequence[str], domain: Eip712Domain) -> None:
         self._http = http

@@ -116,7 +116,7 @@ def request_options(function: Function) -> Function:
 
 
 async def requested_call(run: Run, cluster_id: int, changes: Mapping[str, Any]) -> VehicleCall:
-    """The call for the one change that has a value."""
+    """Build the call for the single change option that the user gave."""
     given = [name for name, value in changes.items() if value is not None]
     if len(given) != 1:
         flags = ", ".join(f"--{name.replace('_', '-')}" for name in given or changes)
@@ -127,7 +127,7 @@ async def requested_call(run: Run, cluster_id: int, changes: Mapping[str, Any]) 
 async def requested_calls(
     run: Run, cluster_id: int, changes: Mapping[str, Any]
 ) -> list[VehicleCall]:
-    """The calls for all changes that have a value."""
+    """Build a call for each change option that the user gave."""
     from functools import partial
 
     from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT

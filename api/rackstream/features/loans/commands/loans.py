@@ -134,7 +134,6 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
 
 
 def _term_options(function: Function) -> Function:
-    """Add the options for loan terms that `propose` and `refinance` share."""
     options = (
         click.option(
             "--rate-bps",

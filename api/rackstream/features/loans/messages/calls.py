@@ -1,7 +1,7 @@
 """Describes the calls that a cluster's offices consent to.
 
 The Vehicle sends such calls only to the contracts that have these functions, so the function alone
-says what a call does. Texts of the chain can contain anything and are returned as they are.
+says what a call does. Texts from the chain are untrusted, and are returned unescaped.
 """
 
 from __future__ import annotations
@@ -62,10 +62,10 @@ class DescribedCall:
 def describe_call(
     data: bytes, target: str = "", debts: Mapping[Address, int] | None = None
 ) -> DescribedCall:
-    """A call that a Vehicle can make. Calldata that none of its functions takes is quoted.
+    """Describe a call that a Vehicle can make. Unknown calldata is quoted.
 
-    `debts` has what each of the cluster's loans is owed, in 10⁻⁶ dollars, the most senior first. If
-    `target` is one of them, its rank is a detail.
+    `debts` has the debt of each of the cluster's loans in 10⁻⁶ dollars, the most senior first. If
+    `target` is one of these loans, the details include its rank.
     """
     found = _describe(data)
     if debts and (title := _loan_limits_title(data, list(debts))) is not None:

@@ -38,7 +38,7 @@ LIMITS: Final = {
 
 @dataclass(frozen=True)
 class LoanPage:
-    """A loan at `now`."""
+    """A loan as pages show it at the Unix second `now`."""
 
     reading: LoanReading
     now: int

@@ -242,7 +242,7 @@ async def sweep_cash(
     is_on: bool,
     document: bytes,
 ) -> Plan:
-    """Have all income after running cost repay a loan, or end that."""
+    """Start or stop a cash sweep, in which all income after running cost repays a loan."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
     text = f"{'Start' if is_on else 'Stop'} the cash sweep for the loan {facility.address}."
     terms = ["All income after running cost repays the loan. Holders get nothing meanwhile."]

@@ -89,7 +89,6 @@ async def new_payee(platform: Platform, cluster_id: int, payee: Address) -> Vehi
 
 
 async def later_delivery(platform: Platform, cluster_id: int, deliver_by: int) -> VehicleCall:
-    """The call that postpones the delivery date."""
     return VehicleCall.to(platform.contract("Offering"), "postpone", cluster_id, deliver_by)
 
 
@@ -163,10 +162,10 @@ async def loan_unblock(platform: Platform, cluster_id: int, rank: int) -> Vehicl
 
 
 async def loan_blocks(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[VehicleCall]:
-    """If `call` names a new payee: a call for each open loan that would still pay somebody else.
+    """If `call` names a new payee, return calls that block the loans that pay another payee.
 
-    Before release 0.4.0 a loan's payee cannot change, so these calls block its deposits. Loans that
-    are blocked, or will be after a notice, are left out: another call would restart the notice.
+    Before release 0.4.0 a loan's payee cannot change, so its deposits are blocked instead. Loans
+    with an active or scheduled block are left out, because another call would restart the notice.
     """
     if (payee := new_payee_of(call.data)) is None or await governance_of(vehicle):
         return []

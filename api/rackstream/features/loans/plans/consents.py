@@ -26,10 +26,10 @@ class NotReady(Conflict):
 
 
 async def agree(platform: Platform, sender: Address, cluster_id: int, call: VehicleCall) -> Plan:
-    """Agree to a call, for every office that the sender holds. A new payee includes the calls that
-    block the open loans, and a loan includes its `country_exclusions`.
+    """Agree to a call, for every office that the sender holds. The plan also agrees to the calls
+    that go with it: `loan_blocks` for a new payee, and `country_exclusions` for a new loan.
 
-    A consent that stays valid until its call is ready is not sent again: that restarts the notice.
+    A consent that is valid for long enough is not resent, because that would restart the notice.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     pending = {known.id: known for known in await pending_calls(platform, vehicle)}
@@ -114,7 +114,7 @@ async def _ready(
 
 
 async def withdraw_price(platform: Platform, buyer: Address, cluster_id: int) -> Plan:
-    """Withdraw the approval of a price, after the sale has failed."""
+    """Withdraw the buyer's stablecoin approval after the sale has failed."""
     vehicle, coin = await vehicle_of(platform, cluster_id), platform.stablecoin
     if not await coin.allowance(buyer, vehicle.address):
         return Plan()

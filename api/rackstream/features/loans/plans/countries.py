@@ -1,5 +1,7 @@
-"""Before release 0.4.0, a loan ignores the countries that the cluster's share excludes. The offices
-can exclude them for the loan too, at once while nobody has lent."""
+"""Excludes a share's excluded countries from its loans too, which releases before 0.4.0 omit.
+
+The offices agree to this. It takes effect at once if nobody has lent yet.
+"""
 
 from __future__ import annotations
 

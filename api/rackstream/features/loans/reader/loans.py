@@ -43,10 +43,10 @@ _MIN_SECONDS: Final = 86_400
 
 @dataclass(frozen=True, slots=True)
 class LoanReading:
-    """One loan at a block. `assigned_usd6` is what the waterfall has paid of it so far.
+    """One loan at a block. `assigned_usd6` is the total that the waterfall has paid towards it.
 
-    A deposit brings at least `min_deposit_usd6`. Until the Unix second `next_due_at`, lenders get
-    `next_due_usd6` more if the loan keeps to its table; both are 0 if nothing falls due any more.
+    `min_deposit_usd6` is the smallest deposit. On schedule, lenders get another `next_due_usd6` by
+    the Unix second `next_due_at`. Both are 0 if no further payment is due.
     """
 
     address: Address
@@ -97,7 +97,7 @@ class OldRisks:
 
     Attributes:
         change: A scheduled specification that is not routine. It does not stop deposits.
-        lost_agents: The loans whose agent is a blocked wallet. It keeps its office.
+        lost_agents: The loans whose agent's wallet is blocked, but still holds the office.
     """
 
     change: Change | None
@@ -106,9 +106,10 @@ class OldRisks:
 
 @dataclass(frozen=True, slots=True)
 class LoansReading:
-    """A cluster's loans by seniority. `value_usd6` is that of the accepted GPUs after depreciation.
-    `coverage` is None until a day after the first loan's table has started. `old_risks` is None
-    since release 0.4.0.
+    """A cluster's loans by seniority. `value_usd6` is the accepted GPUs' depreciated value.
+
+    `coverage` is None until a day after the first loan's repayment schedule has started.
+    `old_risks` is None since release 0.4.0.
     """
 
     cluster_id: ClusterId
@@ -125,7 +126,6 @@ class LoansReading:
 
     @property
     def debts_usd6(self) -> dict[Address, int]:
-        """The debt of each loan, the most senior first."""
         return {loan.address: loan.debt_usd6 for loan in self.loans}
 
     @property

@@ -67,7 +67,7 @@ class OfferingReading:
 
     @property
     def awaits_gpus(self) -> bool:
-        """Whether GPUs can still be accepted, or else be refunded."""
+        """Whether delivery is still open: missing GPUs will be either accepted or refunded."""
         totals = self.totals
         return self.state is OfferingState.SOLD and totals.accepted_gpus < totals.planned_gpus
 

@@ -17,14 +17,13 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""Of the calls that neither trustee nor holders have agreed to, only this many are read, the newest
-first."""
+"""The most calls to read that lack both trustee's and holders' consent. The newest are read."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
 
 WITHOUT_HOLDERS: Final = frozenset({CallKind.OTHER, CallKind.DISMISS_OPERATOR})
-"""Calls that need no consent of the holders. In release 0.4.0, only `_NEED_HOLDERS` did."""
+"""Calls that need no holders' consent. In release 0.4.0, only `_NEED_HOLDERS` needed it."""
 _NEED_HOLDERS: Final = frozenset(
     {
         CallKind.APPOINT_OPERATOR,
@@ -47,12 +46,12 @@ _HOLDERS_ALONE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class PendingCall:
-    """A call that the Vehicle would send to `target`. `consents` are those that count now.
+    """A call that the Vehicle would send to `target`. `consents` has the answers still valid.
 
-    `ready_at` is the Unix second from which anybody can execute it; None while a required consent
-    is missing, or an office objects. If it is set, the offices in `waits_for` have not answered,
-    and the call then proceeds without them. With `keeps_promises`, only the sponsor can be skipped
-    like this. `kind` is None if the Vehicle is older than the holders' vote.
+    Anybody can execute it from the Unix second `ready_at`, even if the offices in `waits_for` stay
+    silent. With `keeps_promises`, only the sponsor can be skipped like this. `ready_at` is None
+    while a required consent is missing, or an office objects. `kind` is None if the Vehicle is
+    older than the holders' vote.
     """
 
     id: bytes
@@ -83,8 +82,8 @@ def new_payee_of(data: bytes) -> Address | None:
 def pending_payee(calls: Iterable[PendingCall]) -> Address | None:
     """The account that is about to replace an offering's payee, if there is one.
 
-    A change counts once only its notice period remains, or sponsor and trustee have both agreed.
-    Vehicles since release 0.5.0 delay no payment for such a change.
+    A change is pending if only its notice period remains, or if sponsor and trustee have agreed.
+    Vehicles since release 0.5.0 are ignored, because such a change does not delay their payments.
     """
     for call in (call for call in calls if not call.keeps_promises):
         agreed = {office for office, consent in call.consents.items() if consent.agreed}

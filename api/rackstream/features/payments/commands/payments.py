@@ -128,7 +128,7 @@ async def revoke_key(run: Run, key: Address, gateway: Address) -> None:
 
 
 def total(run: Run, sent: Sent, event_name: str) -> int:
-    """The sum of the amounts in these events of InferencePayments."""
+    """Sum the amounts of the InferencePayments events named `event_name`."""
     events = sent.events(run.platform.contract("InferencePayments"), event_name)
     return sum(event.fields["amountUsd6"] for event in events)
 

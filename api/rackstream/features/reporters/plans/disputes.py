@@ -267,6 +267,5 @@ def _subject(cluster_id: int, epoch: int) -> str:
 
 
 def _struct(report: SignedReport) -> tuple[object, ...]:
-    """A signed report as IReporterRegistry.SignedReport."""
     header = (report.reporter_set_id, report.epoch, report.round, report.root)
     return header, list(report.figures), report.signature

@@ -31,8 +31,10 @@ async def plan_borrowing(
     units: int | None = None,
     borrower: Address | None = None,
 ) -> Plan:
-    """Borrow, and move `units` to the loan wallet (default: the fewest needed). `borrower` names a
-    lost wallet that the account has replaced."""
+    """Borrow, and move `units` to the loan wallet (default: the fewest needed).
+
+    Set `borrower` to borrow on the loan of a lost wallet that the account has replaced.
+    """
     require_ranges(
         ShareLoanRefused,
         ("amount", amount_usd6, 1, UINT64_MAX, price),
@@ -245,7 +247,7 @@ async def plan_price(
 async def wallet_attestation(
     context: ShareLoanContext, loan: ShareLoanId
 ) -> tuple[Address, dict[str, Any] | None]:
-    """A loan wallet, and the attestation that it needs to match the borrower's (None if it does).
+    """Return the loan wallet, and a new attestation for it unless it matches the borrower's.
 
     Raises NotFound unless the borrower, or its replacement, is attested now.
     """

@@ -62,8 +62,10 @@ class ShareLoanContext:
         return ClusterShare(self.platform.client, share)
 
     async def loan_id(self, cluster_id: int, borrower: Address | None = None) -> ShareLoanId:
-        """Find a loan. The default is the account's own, or that of a wallet that it replaced. An
-        open loan comes first, then one whose shares were not released."""
+        """Find a loan. The default borrower is the account, or a lost wallet that it has replaced.
+
+        An open loan is preferred, then a repaid loan whose shares were not released.
+        """
         share = await self.share_of(cluster_id)
         if borrower is not None:
             return ShareLoanId(ClusterId(cluster_id), borrower)

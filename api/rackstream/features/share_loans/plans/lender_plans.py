@@ -92,7 +92,6 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
 
 
 async def plan_cancel(context: ShareLoanContext, offer_id: str) -> Plan:
-    """Withdraw what is left of an offer."""
     offer = find_offer(offer_id, context.book.offers.values(), ShareLoanRefused)
     text = f"You cancel offer {short_id(offer.id)}, which has {price(offer.left_usd6)} left."
     return await context.plan(text, "cancel", offer.terms)

@@ -124,10 +124,10 @@ class LoanHistory:
 
 @dataclass(slots=True)
 class ShareLoanBook:
-    """All offers and loans, oldest first. `owed_usd6` is what the stablecoin refused to lenders.
+    """All offers and loans, oldest first. `owed_usd6` has the lenders' failed payouts.
 
-    The groups find entries without a search of the history: by cluster the offers that may be open
-    and the open loans, and by account the loans that it ever took or held as lender.
+    The groups are indexes that avoid a search of the history. Open offers and loans are indexed by
+    cluster, and all loans by borrower and by lender.
     """
 
     offers: dict[bytes, PostedLoanOffer] = field(default_factory=dict)
@@ -142,17 +142,15 @@ class ShareLoanBook:
     """The clusters in which each account has offered a loan."""
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> Iterator[PostedLoanOffer]:
-        """The open offers of one cluster, or of all."""
         for cluster in self.standing.names() if cluster_id is None else [cluster_id]:
             yield from (offer for offer in self.standing.of(cluster).values() if offer.is_open(now))
 
     def open_loans(self, cluster_id: int | None = None) -> Iterator[LoanHistory]:
-        """The open loans of one cluster, or of all."""
         for cluster in self.running.names() if cluster_id is None else [cluster_id]:
             yield from self.running.of(cluster).values()
 
     def after(self, entries: Sequence[LoanEntry]) -> ShareLoanBook:
-        """The book after further events of OFFER_EVENTS, LENDER_EVENTS or LOAN_EVENTS."""
+        """A new book with these OFFER_EVENTS, LENDER_EVENTS or LOAN_EVENTS applied."""
         book = ShareLoanBook(
             dict(self.offers), dict(self.loans), dict(self.owed_usd6),
             Groups(self.standing), Groups(self.running), Groups(self.parties), Groups(self.sales),
@@ -178,7 +176,7 @@ class ShareLoanBook:
         elif name == "PaymentDeferred":
             self.owed_usd6[fields["lender"]] = fields["owedUsd6"]
         elif name == "OwedPaid":
-            # Part of the payment can remain owed until a wallet is recovered.
+            # Part of the payment can remain owed until a lost wallet is replaced.
             if left := self.owed_usd6.pop(fields["lender"]) - fields["amountUsd6"]:
                 self.owed_usd6[fields["lender"]] = left
         else:

@@ -131,7 +131,7 @@ class ShareLoanCache:
     async def unsettled_in_time(self, block: Block, owner: Address) -> list[LoanPosition] | None:
         """An investor's loans with debt, or with anything left in the loan wallet.
 
-        None if they cannot be read in time: holders see their income all the same.
+        Returns None on a timeout, so that the page can still show the holder's income.
         """
 
         async def unsettled() -> list[LoanPosition]:

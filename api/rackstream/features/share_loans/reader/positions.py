@@ -74,7 +74,7 @@ class LoanPosition:
 
     Attributes:
         holder: The borrower or its replacement; None while that is frozen or blocked.
-        shares: In the loan wallet; `frozen_shares` of them cannot move.
+        shares: The shares in the loan wallet; `frozen_shares` of them cannot move.
         uncollected_usd6: Income, capital and dollars of the loan wallet that wait for `collect`.
         earned_usd6: All income of the loan wallet, collected or not.
         price_usd6: The present price of each of the `shares_for_sale`; 0 if there are none.

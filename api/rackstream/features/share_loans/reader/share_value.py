@@ -28,9 +28,9 @@ class ShareValue:
     """Measures of the value of one whole share, rounded down.
 
     Attributes:
-        last_trade: The newest one of a real amount.
+        last_trade: The newest trade of REAL_USD6 or more.
         month_usd6: The income of 30 days at the rate that streams now.
-        book_usd6: As `book_value_down`.
+        book_usd6: The book value; see `book_value_down`.
     """
 
     last_trade: ShareTrade | None
@@ -78,8 +78,10 @@ def book_value_down(
     supply: int,
     now: int,
 ) -> int:
-    """A whole share's part of hardware after depreciation + reserve − loans, including those that
-    are still to be drawn. It is 0 without shares, and once the cluster is retired."""
+    """A whole share's book value: its part of depreciated hardware + reserve − loans.
+
+    Loans include amounts still to be drawn. The value is 0 without shares, and after retirement.
+    """
     if not supply or cluster.status is ClusterStatus.RETIRED:
         return 0
     equity = income.reserve_assigned - income.reserve_drawn
