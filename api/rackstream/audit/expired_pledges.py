@@ -1,7 +1,7 @@
 """Finds expired pledges of shares whose income still goes to somebody else.
 
-A pledge that has expired stands until somebody releases it, and so does the assignment of its
-income. Anybody can release it.
+An expired pledge, and the assignment of its income, stay in force until the pledge is released.
+Anybody can release it.
 """
 
 from __future__ import annotations

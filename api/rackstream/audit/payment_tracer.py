@@ -184,8 +184,8 @@ class PaymentTracer(TraceReader):
     ) -> None:
         """Divide `paid` into platform fee, royalty and income, and add the income to `incomes`.
 
-        The events have `root` and come after `collected`. `of` is the receipt's work in a batch of
-        vouchers and the total collected for it; an x402 batch has only one work.
+        The amounts come from the events with `root` that follow `collected`. For vouchers, `of` is
+        the receipt's work and the total collected for it. An x402 batch has only one work.
         """
         cluster_id = trace.proven.receipt.cluster_id
         events = [
@@ -363,9 +363,8 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
 def _paid(
     due: Fraction, payer: Address, key: Address, collected: Sequence[CollectedPart], work: Work
 ) -> Fraction:
-    """The part of `due` that a collection paid: the channel's collected amount for the work, in
-    proportion to the requested amount.
-    """
+    """Return how much of `due` a collection paid: the same fraction as it collected of the amount
+    that it requested from this channel for this work."""
     mine = [part for part in collected if part[:3] == (payer, key, work)]
     requested = sum(part.requested_usd6 for part in mine)
     received = sum(part.collected_usd6 for part in mine)

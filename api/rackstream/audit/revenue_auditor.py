@@ -64,8 +64,11 @@ def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
 
 
 class RevenueAuditor(EventReader):
-    """Audits one cluster on one deployment. Without `finds_payers`, which takes requests for each
-    collection, the payers of inference are unknown."""
+    """Audits one cluster on one deployment.
+
+    Set `finds_payers` to identify who paid for inference. That costs node requests for each
+    collection.
+    """
 
     def __init__(
         self, platform: Platform, cluster_id: ClusterId, finds_payers: bool = True
@@ -146,7 +149,7 @@ class RevenueAuditor(EventReader):
         }
 
     async def lines_before(self, block: int) -> list[Payment]:
-        """The lines of statements that were paid before a block."""
+        """The payments for lines of outside-income statements that were made before a block."""
         events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 

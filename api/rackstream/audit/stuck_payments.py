@@ -38,8 +38,8 @@ class StuckPayment:
     """A payment that can be forwarded, now or later, in 10⁻⁶ dollars.
 
     Attributes:
-        id: Differs from that of every other stuck payment, also of earlier ones at the same place.
-        place: Where it is stuck, for people.
+        id: Unique, even among payments that were stuck at the same place at different times.
+        place: A readable description of where it is stuck.
         contract: The contract that forwards it, with `function` and `arguments`.
         open_at: The Unix second until which its gateway can still report the usage; 0 for others.
     """

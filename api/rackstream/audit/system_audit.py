@@ -2,8 +2,8 @@
 
 1. The newest block at the start is the audit's; all contract state is read as of it.
 2. Each check recomputes its part and yields findings: agrees, differs or unchecked.
-3. A check that the node or another source stops is itself an unchecked finding, so that nothing is
-   skipped silently.
+3. If the node or another source fails during a check, the audit adds an unchecked finding, so that
+   nothing is skipped silently.
 """
 
 from __future__ import annotations

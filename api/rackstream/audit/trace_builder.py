@@ -1,4 +1,4 @@
-"""A payment trace under construction."""
+"""Builds a payment trace step by step."""
 
 from __future__ import annotations
 

@@ -46,9 +46,8 @@ class _Paying:
         return request.method == "POST" and _origin(request.url) == _origin(self._url)
 
     def flow(self, request: httpx.Request) -> _Flow:
-        """Yield each request to send, and receive its response. The body is read for all but the
-        last one.
-        """
+        """Yield each request to send, and receive its response. Only the last response's body is
+        left unread."""
         channel = self._channel
         # OpenAI's client always sends a key, which may belong to another service.
         request.headers.pop("authorization", None)

@@ -12,10 +12,10 @@
 4. If the gateway wants part of the amount locked, the client consents, for at most the limit and a
    day. The locked money stays the payer's until it is promised and used.
 5. If several concurrent requests lack cover, each one raises the promise by its own price, so that
-   they do not use up each other's.
+   no request uses up the cover of another.
 
-A dishonest gateway can therefore take at most the limit, and per request that it does not serve,
-one price and one step. Amounts are in 10⁻⁶ dollars.
+A dishonest gateway can therefore take at most the limit. For each request that it does not serve,
+it can take at most one price and one step. Amounts are in 10⁻⁶ dollars.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ DEFAULT_STEP_USD6: Final = 50_000
 """Five cents. A larger step means fewer repeated requests, but a gateway could steal it."""
 
 _SPARE_USD6: Final = 1_000
-"""A step ends this far below the limit, which leaves room for the requests' own amounts."""
+"""A step stops this far below the limit, so that later vouchers can still be raised a little."""
 
 
 @dataclass(frozen=True)
@@ -346,7 +346,7 @@ class VoucherChannel:
         return self._promised
 
     def _with_step(self, needed_usd6: int) -> int:
-        """The needed amount and a step, as far as the limit allows."""
+        """Add one step to the needed amount, as far as the limit allows."""
         return max(needed_usd6, min(needed_usd6 + self._step, self._cap - _SPARE_USD6))
 
     def _consent(self, offer: Offer, sent: SignedVoucher) -> Lock | None:

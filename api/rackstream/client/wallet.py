@@ -24,7 +24,7 @@ from rackstream.types import Address, Signature
 
 MINED_SECONDS: Final = 180.0
 
-# Other transactions may be mined after the estimate and raise the gas needed.
+# A margin on the gas estimate, because transactions mined in between can raise the gas needed.
 _GAS_PERCENT: Final = 125
 
 

@@ -65,9 +65,9 @@ def parse_quantity(value: object, field: str) -> int:
 
 
 def both_readings(text: str, decimal_mark: str = ".") -> str:
-    """A number with one comma or point, read with decimals and without: "1 or 1000" for 1,000.
+    """Show both meanings of a number with one comma or point: "1 or 1000" for 1,000.
 
-    The first reading never looks like thousands: 1,234 gives "1.2340 or 1234".
+    The decimal meaning is written so that it cannot be misread: 1,234 gives "1.2340 or 1234".
     """
     whole, part = re.split("[.,]", text)
     decimal = f"{Decimal(f'{whole}.{part}'):f}".rstrip("0").removesuffix(".")

@@ -3,10 +3,10 @@
 1. The request is parsed, and its cost computed at each cluster that can serve it.
 2. If the client has sent this request before, it gets the same answer, and pays nothing.
 3. Its payment is accepted, and holds an amount.
-4. It is served, and charged what it came to.
+4. It is served, and charged its actual cost.
 
 A stream that has to wait gets its headers and comments meanwhile, so that clients and proxies keep
-the connection. An error is then its only event.
+the connection. If it then fails, the error is sent as its only event.
 """
 
 from __future__ import annotations
@@ -168,9 +168,10 @@ async def _payment(
     claim: Claim | None,
     inference_request: InferenceRequest,
 ) -> RequestPayment:
-    """The request's payment. A request that was charged when the process ended, before its answer
-    was sent, is not charged again. A stream that broke off was charged for what was sent, so the
-    next one is charged too.
+    """Accept the request's payment, or reuse an earlier charge.
+
+    A repeated request is free if the process ended after charging it and before answering. The
+    repeat of a broken stream is charged, because the first charge covered only what was sent.
     """
     receipt_id: bytes | None = None
     if claim is not None:

@@ -126,7 +126,7 @@ class PaymentMethods:
 
     def __post_init__(self) -> None:
         self.exact: ExactScheme | None = None
-        """Set during the start, if the stablecoin supports it."""
+        """The x402 scheme `exact`. It is set at the start, if the stablecoin supports x402."""
 
     async def accept(
         self,

@@ -149,8 +149,7 @@ class EventStream(Response):
         await send(_part(self._end, is_last=True))
 
     async def _send_paced(self, request: Request, send: Send) -> None:
-        """Send each piece at its time after the start, so that a late one does not delay the
-        others."""
+        """Send each piece at a fixed time after the start, so that delays do not add up."""
         loop = asyncio.get_running_loop()
         started = loop.time()
         for number, piece in enumerate(self._pieces):

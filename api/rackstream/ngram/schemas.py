@@ -68,8 +68,7 @@ class StreamOptions(_Body):
 
 
 class _Generating(_Body):
-    """`ignore_eos` is from vLLM: continue after the end of the text, up to the maximum of
-    tokens."""
+    """A request that generates text. With vLLM's `ignore_eos`, it runs on to the token limit."""
 
     model: str
     max_tokens: Annotated[int, Field(ge=1)] | None = None

@@ -17,7 +17,8 @@ class Backdated(InvalidInput):
 
 
 class NothingToState(NotFound):
-    """The reporter has measured no unsettled hour of a lease."""
+    """No statement is possible, because the reporter has measured none of a lease's unsettled
+    hours."""
 
     code = "nothing-to-state"
 

@@ -248,7 +248,7 @@ async def _agents(setup: Setup, client: ChainClient, database: Database) -> Asyn
 def _sending(
     cluster: str, by_agent: Mapping[Address, Sequence[str]], sending: Collection[Address]
 ) -> Finding:
-    """Whether all agents send samples. `by_agent`: the UUIDs of their GPUs, as far as known."""
+    """Check that all agents send samples. `by_agent` maps each agent to its known GPU UUIDs."""
     silent = {agent: gpus for agent, gpus in by_agent.items() if agent not in sending}
     if not sending:
         return noted(

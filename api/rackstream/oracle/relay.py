@@ -80,7 +80,6 @@ class Relay:
             self._waiting_bytes -= len(body)
 
     async def run(self) -> None:
-        """Pass batches on until cancelled."""
         free = asyncio.Semaphore(_PARALLEL_REQUESTS)
         async with self._client, asyncio.TaskGroup() as requests:
             while True:

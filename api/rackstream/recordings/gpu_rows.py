@@ -129,7 +129,8 @@ class GpuRows:
 
 
 def _without_derived(names: Mapping[int, str]) -> dict[int, str]:
-    """Keep one column per GPU: its plain value, or else its mean. Drop totals and the like."""
+    """Keep one column per GPU: its plain value, or else its mean. Drop totals and other
+    statistics."""
     by_gpu: dict[str, list[tuple[int, int]]] = {}
     for index, name in names.items():
         found = _STATISTIC.findall(name)  # "" for each statistic other than a mean

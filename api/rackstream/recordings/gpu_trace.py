@@ -44,7 +44,7 @@ MAX_INTERVAL_MS = 86_400_000
 """One day. Samples at longer intervals contain no information about single hours."""
 
 SHORT_INTERVAL_MS = 100
-"""Shorter gaps probably lie between different GPUs, which share their board's serial number."""
+"""A shorter gap suggests that the rows are from different GPUs with one board serial number."""
 
 LONG_INTERVAL_MS = 900_000
 """An interval this long probably means a wrong unit of time."""
@@ -323,7 +323,7 @@ def _interval(rows: _Rows, file_interval: int) -> int:
 
 
 def _pieces(interval: int) -> int:
-    """The number of samples that replace one of this interval."""
+    """The number of samples into which a sample with this interval is split."""
     return -(-interval // MAX_SAMPLE_INTERVAL_MS)
 
 

@@ -172,7 +172,8 @@ def read_llm_trace(lines: Iterable[str], name: str, layout: Layout = NO_LAYOUT) 
 
 
 class _Tokens:
-    """Parses the numbers of one column, and caches the results: at most MAX_TOKENS."""
+    """Parses the token counts of one column. The cache of results has at most MAX_TOKENS
+    entries."""
 
     def __init__(self, rows: Rows, key: str) -> None:
         rows.unit_of(key, {"": None, "tokens": None})

@@ -49,9 +49,8 @@ _KEEP_PROPOSAL = insert(proposals).on_conflict_do_update(
 
 @dataclass(frozen=True, slots=True)
 class PromisedRoot:
-    """A root that this reporter has committed to sign, with its proposal's content. It signs no
-    other root for the same clusters in this round.
-    """
+    """A report root that this reporter has committed to sign, with the proposal's content. The
+    reporter signs no other root for the same clusters in this round."""
 
     reporter_set_id: int
     epoch: Epoch

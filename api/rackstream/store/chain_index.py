@@ -39,8 +39,10 @@ class IndexedBlock:
 
 @dataclass(frozen=True, slots=True)
 class IndexedContract:
-    """A contract whose events are read, known from block `known_since` on. `next_block` is the next
-    one to read; None once the contract is read together with the others.
+    """A contract whose events are indexed, known from block `known_since` on.
+
+    A new contract first catches up separately, from `next_block`. Once it has caught up,
+    `next_block` is None.
     """
 
     address: Address
@@ -195,7 +197,6 @@ class ChainIndexStore:
         return None if row is None else IndexedBlock(row.number, Digest(row.hash), row.mined_at)
 
     async def contracts(self) -> list[IndexedContract]:
-        """The contracts whose events are read."""
         rows = await self.database.read(text("select * from chain_contracts order by address"))
         return [record_of(IndexedContract, row, address=to_address(row.address)) for row in rows]
 
@@ -431,12 +432,10 @@ def _payee(key: Earner) -> bytes:
 
 
 def key_of(row: Row[*tuple[Any, ...]]) -> Earner:
-    """The account of a row of `income_accounts`."""
     return Earner(to_address(row.owner), to_address(row.payee) if row.payee else None)
 
 
 def account_of(row: Any) -> IncomeAccount:
-    """The state in a row of `income_accounts`."""
     return IncomeAccount(
         row.balance,
         EarnedIncome(row.units, int(row.earned), int(row.settled_index)),
@@ -448,7 +447,6 @@ def account_of(row: Any) -> IncomeAccount:
 
 
 def stream_of(row: Any) -> IncomeIndex:
-    """The state in a row of `income_streams`."""
     return IncomeIndex(
         row.supply, int(row.income_index), int(row.index_remainder), int(row.rate),
         row.funding_remainder, row.checkpoint, row.behind,
@@ -457,5 +455,4 @@ def stream_of(row: Any) -> IncomeIndex:
 
 
 def split_of(row: Any) -> SplitTotals:
-    """The totals in a row of `income_splits`."""
     return SplitTotals(row.operator_usd6, row.lenders_usd6, row.reserve_usd6, row.holders_usd6)

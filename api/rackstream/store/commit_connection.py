@@ -30,7 +30,7 @@ class CommitConnection:
         admit: Callable[[WatchedConnection], Awaitable[None]],
         lock_key: tuple[int, int],
     ) -> None:
-        """`connect` returns connections in autocommit mode. `admit` raises if writing is barred."""
+        """`connect` opens a connection in autocommit mode. `admit` raises if it may not write."""
         self._connect = connect
         self._admit = admit
         self._lock_key = lock_key
@@ -52,13 +52,12 @@ class CommitConnection:
 
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
-        """Release the lock, and block commits, since a new connection would take it again."""
+        """Release the lock during the `with` block. Commits wait, since they would retake it."""
         async with self._turn:
             await self._drop()
             yield
 
     async def close(self) -> None:
-        """Close the connection, if there is one."""
         async with self._turn:
             await self._drop()
 

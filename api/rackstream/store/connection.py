@@ -214,9 +214,8 @@ class WatchedConnection(psycopg.AsyncConnection):
 
 @contextmanager
 def translated_errors() -> Iterator[None]:
-    """Raise StoreUnavailable for a lost connection, DatabaseReadOnly and DatabaseDenied. Other
-    errors are bugs and are not caught.
-    """
+    """Convert psycopg's errors to StoreUnavailable (lost connection), DatabaseReadOnly or
+    DatabaseDenied. Other errors are bugs and are not caught."""
     try:
         yield
     except (DBAPIError, PoolTimeout, psycopg.Error) as error:

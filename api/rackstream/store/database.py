@@ -111,9 +111,8 @@ class Database:
     def __init__(
         self, url: str, timeouts: Timeouts | None = None, *, is_shared: bool = False
     ) -> None:
-        """`url` is an SQLAlchemy address, e.g. `postgresql+psycopg://user@host/name`. `is_shared`:
-        other processes write too (`store.processes`).
-        """
+        """`url` is an SQLAlchemy address, e.g. `postgresql+psycopg://user@host/name`. Set
+        `is_shared` if other processes write to the database too (`store.processes`)."""
         self.url = url
         self._timeouts = timeouts or Timeouts()
         self._engine = create_async_engine(
@@ -153,7 +152,7 @@ class Database:
     async def read(
         self, query: Executable, values: Mapping[str, Any] | None = None
     ) -> Result[*tuple[Any, ...]]:
-        """The whole result of one query in `reading`."""
+        """Run one query on a `reading` connection, and return all its rows."""
         async with self.reading() as connection:
             return await connection.execute(query, values)
 
@@ -190,7 +189,7 @@ class Database:
                 yield connection
 
     async def write(self, statement: Executable, values: Mapping[str, Any] | None = None) -> None:
-        """Execute one statement in `writing`."""
+        """Execute one statement in its own `writing` transaction."""
         async with self.writing() as connection:
             await connection.execute(statement, values)
 
@@ -299,8 +298,8 @@ class Database:
         return None
 
     def _require_alive(self, connection: Any, *_: object) -> None:
-        """Have the pool replace its connections after a restart of the server, which spares every
-        caller a retry. A busy service saves the round trip."""
+        """Check a pooled connection before use, so that callers need not retry after a restart of
+        the server. The check is skipped for a connection that was just used."""
         if not connection.driver_connection.is_surely_alive:
             try:
                 self._engine.dialect.do_ping(connection)

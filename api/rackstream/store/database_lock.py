@@ -92,9 +92,11 @@ class LockHolder:
 
 
 class DatabaseLock:
-    """A process's exclusive right to write to a database. While `keep` runs, `failure` says why the
-    lock is not held; None if it is. `commit_key` is for the process's `CommitConnection`.
-    `is_registered`: the table `processes` has had a row for it.
+    """A process's exclusive right to write to a database.
+
+    While `keep` runs, `failure` is the reason why the lock is not held, or None. `commit_key` is
+    the lock key of the process's `CommitConnection`. `is_registered` is true once the process has
+    had a row in the table `processes`.
     """
 
     _TRY_LOCK = "select pg_try_advisory_lock(%s)"
@@ -134,7 +136,8 @@ class DatabaseLock:
                 return await self._acquire_on(await self._open())
 
     async def hold(self) -> None:
-        """Acquire the lock, and wait for the server to end the session of a silent holder."""
+        """Acquire the lock. If its holder has gone silent, wait until the server ends that
+        session."""
         started = time.monotonic()
         grace = _MISSED_HEARTBEATS * self._heartbeat_seconds
         is_logged = False
@@ -270,9 +273,8 @@ class SharedLock(DatabaseLock):
 
 
 async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
-    """Unless a process holds its `SharedLock`, end its writes, and keep it from taking the lock
-    until the transaction ends. Returns whether it was absent.
-    """
+    """Stop an absent process from writing, and from retaking its `SharedLock` until the transaction
+    ends. A process is absent if it does not hold that lock. Returns whether it was absent."""
     query = "select pg_try_advisory_xact_lock(%s, %s)"
     if not await transaction.scalar(query, _PRESENCE_CLASS, process_id):
         return False
@@ -300,9 +302,8 @@ async def is_read_only(connection: WatchedConnection) -> bool:
 
 
 async def is_pooled(connect: Callable[[], Awaitable[WatchedConnection]]) -> bool:
-    """Whether a pooler gives every transaction another session of the server: two open connections
-    then share a session, or one connection changes it.
-    """
+    """Detect a pooler that gives every transaction another server session. The signs are that two
+    open connections share a session, or that one connection's session changes."""
     async with await connect() as first, await connect() as second:
         for _ in range(_SESSION_CHECKS):
             pids = [await each.scalar("select pg_backend_pid()") for each in (first, second, first)]

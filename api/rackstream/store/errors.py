@@ -23,9 +23,9 @@ class DatabaseDenied(ConfigurationError):
 
 
 class DatabasePooled(ConfigurationError):
-    """A pooler such as PgBouncer gives every transaction another session of the server. The lock
-    that keeps a second process away belongs to a session.
-    """
+    """The database is behind a pooler, such as PgBouncer, that changes sessions between
+    transactions. This breaks the lock that keeps a second process out, which belongs to a
+    session."""
 
     code = "database-pooled"
 

@@ -124,7 +124,7 @@ _CLOSE: Final = text(
 
 class JournalStore:
     def __init__(self, database: Database, partitions: Collection[int] = range(LEAD + 1)) -> None:
-        """`partitions` are the ones that this process owns; they may change."""
+        """`partitions` are the payer partitions that this process owns; they may change."""
         self._database = database
         self._partitions = partitions
 
@@ -158,7 +158,6 @@ class JournalStore:
         )
 
     async def channel(self, payer: Address, key: Address) -> StoredChannel | None:
-        """A channel; None if it is unknown."""
         query = select(channels).where(
             channels.c.payer == address_bytes(payer), channels.c.key == address_bytes(key)
         )

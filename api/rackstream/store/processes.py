@@ -31,7 +31,8 @@ def partition_of(payer: Address) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A registered process. `is_present`: it holds its lock. `report` is what it tells others."""
+    """A registered process. `is_present` means that it holds its lock. `report` is the status that
+    it publishes for the other processes."""
 
     id: int
     url: str
@@ -101,10 +102,10 @@ class ProcessStore:
 
     @asynccontextmanager
     async def sending(self) -> AsyncIterator[None]:
-        """Hold the turn to use the account's next nonce, excluding the other processes.
+        """Lock the account's next nonce against the other processes during the `with` block.
 
-        If a node is so slow that the server ends the turn, two processes may sign for one nonce.
-        The sender then repeats the call whose transaction was displaced.
+        If the node is so slow that the database ends the lock, two processes may use the same
+        nonce. The sender then repeats the call whose transaction was displaced.
         """
         async with self._database.writing() as connection:
             await connection.execute(_SENDING_LOCK)

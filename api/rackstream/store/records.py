@@ -29,5 +29,4 @@ def pack_words(words: Sequence[int]) -> bytes:
 
 
 def unpack_words(data: bytes) -> tuple[int, ...]:
-    """The inverse of `pack_words`."""
     return tuple(int.from_bytes(data[at : at + 32], "big") for at in range(0, len(data), 32))

@@ -27,7 +27,7 @@ _DUE = (
     " left join collected using (payer, key, cluster_id, model_id)"
 )
 
-# The newest receipts stay uncollected, as far as the channel's dues cover them.
+# Assigns a channel's receipts to a lost batch, except the newest ones that are still due.
 _WRITE_OFF = text(
     "with lost as (insert into collections (root, calldata, content, leaf_count, formed_at_ms,"  # noqa: S608
     " collected_usd6) values ('', '', '[]', 0, :at_ms, 0) returning id),"
@@ -81,7 +81,8 @@ class Collection:
 
     @property
     def is_lost(self) -> bool:
-        """Whether this stands for a batch that is on chain, but lost here (see `write_off`)."""
+        """Whether this is a placeholder for an on-chain batch that the database lost
+        (`write_off`)."""
         return not self.root
 
 
@@ -93,7 +94,7 @@ class CollectionStore:
 
     async def due(self, limit: int) -> tuple[list[Due], list[Leaf]]:
         """The uncollected charges of up to `limit` channels, largest first, and these channels'
-        closed receipts that belong to no collection. Both are from one snapshot.
+        closed receipts that belong to no collection. Both are read from one snapshot.
         """
         async with self._database.snapshot() as connection:
             dues = [_due(row) for row in await connection.execute(_dues(limit))]
@@ -181,9 +182,8 @@ class CollectionStore:
             await _add_collected(connection, amounts)
 
     async def write_off(self, dues: Sequence[Due], usd6: int, at_ms: int) -> None:
-        """Record that this much of one channel's dues was collected by a batch that is lost, as
-        after a restore. The receipts that the rest does not cover go into no further batch.
-        """
+        """Record that `usd6` of a channel's dues was collected by a batch that the database has
+        lost, for example in a restore. The receipts for that amount go into no further batch."""
         amounts, left = {}, usd6
         for due in dues:
             amounts[due.payer, due.key, due.work] = amount = min(due.due_usd6, left)

@@ -274,12 +274,10 @@ class ExactPaymentStore:
         )
 
     async def find(self, payer: Address, nonce: Digest) -> AcceptedPayment | None:
-        """A payment; None if it is unknown."""
         found = await self._payments(_BY_KEY, of_payer=address_bytes(payer), of_nonce=nonce)
         return found[0] if found else None
 
     async def by_receipt(self, receipt_hash: Digest) -> AcceptedPayment | None:
-        """The payment with this receipt; None if there is none."""
         found = await self._payments(_BY_RECEIPT, receipt_hash=receipt_hash)
         return found[0] if found else None
 
@@ -298,7 +296,6 @@ class ExactPaymentStore:
         )
 
     async def batch(self, batch_id: int) -> Batch | None:
-        """A batch by its id; None if it is unknown."""
         found = await self._batches(_BATCH, batch_id=batch_id)
         return found[0] if found else None
 

@@ -72,7 +72,8 @@ class RefundStore:
         self._database = database
 
     async def owed(self) -> Debt | None:
-        """The smallest debt, so that one that is too large for now does not block the others."""
+        """Return the next debt to refund: the smallest, so that a large debt cannot block
+        others."""
         query = (
             select(exact_payments)
             .where(_IS_OWED)
@@ -133,7 +134,6 @@ class RefundStore:
         )
 
     async def of(self, payer: Address, nonce: Digest) -> Refund | None:
-        """The refund of a payment; None if there is none."""
         found = await self._refunds(
             and_(exact_refunds.c.payer == address_bytes(payer), exact_refunds.c.nonce == nonce)
         )

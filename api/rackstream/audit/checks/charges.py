@@ -63,8 +63,8 @@ class KnownReceipt(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """The numbers of payers that were `compared`, and that are `unknown` for lack of receipts.
-    `excess` lists the amounts collected beyond the compared payers' receipts."""
+    """The result of a comparison. `compared` and `unknown` count the payers with and without enough
+    receipts. `excess` lists the amounts collected beyond the compared payers' receipts."""
 
     compared: int
     unknown: int
@@ -128,9 +128,8 @@ class Charges:
                 self._charged[receipt.channel] += receipt.charge_usd6
 
     def compare_vouchers(self, collected_usd6: Mapping[KeyChannel, int], at: int) -> Comparison:
-        """Compare keys by the total that each has paid up to a collection at Unix second `at`. An
-        excess is reported once.
-        """
+        """Compare each key's total payments, up to a collection at Unix second `at`, with its
+        receipts. Each excess is reported only once."""
         compared, unknown, excess = 0, 0, []
         for channel, collected in collected_usd6.items():
             beyond = collected - self._charged[channel] - self._reported[channel]
@@ -161,8 +160,9 @@ class Charges:
         credits: Sequence[int],
         leaves: Collection[Digest] | None,
     ) -> Comparison:
-        """Compare a batch of x402 payments, by payer because credits are. Failed payments are left
-        out, and so are those that somebody else settled: their money is not in the batch.
+        """Compare a batch of x402 payments with its receipts, by payer, since credits are per
+        payer. Failed payments are left out, and so are those that somebody else settled: their
+        money is not in the batch.
 
         Args:
             credits: The words of Credited.

@@ -2,7 +2,8 @@
 
 1. Replay each facility's debt, and compare it with the facility's own figures.
 2. A deposit into a refinancing must reach the old loan whole.
-3. Each bid must beat the one before, or reach the floor. The last one must win, if it does.
+3. The first bid must reach the floor, and each later bid must beat the previous one. If the cluster
+   is sold, the last bid must be the winner.
 4. The price must go to the loans by seniority, then to the operator's unpaid cost, then to the
    holders. That is compared with the Vehicle's statement, and with what each contract received.
 """

@@ -52,7 +52,7 @@ class Line:
 
     @classmethod
     def at_least(cls, name: str, minimum_usd6: int, found_usd6: int) -> Line:
-        """A line that agrees if the amount found is at least the minimum."""
+        """Build a comparison that passes if the amount found is at least the minimum."""
         return cls(name, max(minimum_usd6, found_usd6), found_usd6)
 
     @property

@@ -26,7 +26,7 @@ from rackstream.types import Address, ClusterId
 _PARALLEL: Final = 8
 
 _MINING_SECONDS: Final = 0.5
-"""While Anvil mines a block, it answers with the previous state but the new block's time."""
+"""The wait before a second reading. While mining, Anvil pairs the old state with the new time."""
 
 _GROUP: Final = 500
 """The number of holders that are read before their findings are returned."""
@@ -75,7 +75,7 @@ class HolderCheck:
                     yield finding
 
     async def _group(self, share: _Share, earners: Sequence[Earner]) -> list[Finding]:
-        """Compare these earners. A difference counts if the node repeats it a moment later."""
+        """Compare these earners. A difference is reported only if a second reading confirms it."""
         found = await map_concurrently(
             lambda earner: self._earner(share, earner), earners, _PARALLEL
         )

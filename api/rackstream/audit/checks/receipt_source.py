@@ -117,7 +117,7 @@ class ReceiptSource:
             self._silent.append(f"{host_of(url)} is not a gateway")
 
     def add_batch(self, batch: PublishedBatch) -> None:
-        """Add a batch. Of a gateway's batches with one root, only the first has leaves."""
+        """Add a batch. If a gateway's batches share a root, only the first has the leaves."""
         key = batch.summary.gateway, batch.summary.root
         if batch.leaves or key not in self._batches:
             self._batches[key] = batch

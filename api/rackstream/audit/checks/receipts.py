@@ -40,9 +40,9 @@ _OF_SETTLER: Final = ("Settled", "SettledAhead", "Allocated", "PassedOn")
 
 @dataclass(slots=True)
 class _Collection:
-    """A collection under construction: an event with a root, and the events that follow it in the
-    same transaction. `paid_usd6` was taken from payers, `entries` are the event's.
-    """
+    """A collection that is being assembled from its first event, which has the root, and the later
+    events of that transaction. `paid_usd6` was taken from payers. `entries` are the first
+    event's."""
 
     gateway: Address
     root: Digest
@@ -300,9 +300,8 @@ def _collection(event: TimedEvent, ahead: dict[bytes, TimedEvent]) -> _Collectio
 
 
 def _add(current: _Collection | None, event: TimedEvent, settler: Address) -> None:
-    """Add what follows a collection in its transaction. Others can pay under the same root, and so
-    can the gateway: only the first payment to each cluster belongs to the collection.
-    """
+    """Add a later event of the same transaction to a collection. Anybody can pay more under the
+    same root, so only the first payment to each cluster belongs to the collection."""
     fields = event.event.fields
     if current is None or fields["receiptsRoot"] != current.root:
         return

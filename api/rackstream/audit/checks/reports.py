@@ -98,9 +98,8 @@ class _Posted:
 
 @dataclass(slots=True)
 class _Queue:
-    """Figures that wait for the end of their dispute window, by cluster and epoch, and those that a
-    dispute was settled on.
-    """
+    """Figures that wait for the end of their dispute window, and figures set by the settlement of a
+    dispute. Both are by cluster and epoch."""
 
     waiting: dict[tuple[ClusterId, Epoch], int] = field(default_factory=dict)
     settled: set[tuple[ClusterId, Epoch]] = field(default_factory=set)
@@ -240,9 +239,8 @@ class ReportCheck:
         accepted: int,
         hour: ReportedHour | None,
     ) -> tuple[list[Finding], Digest | None]:
-        """Recompute a cluster's figures, and compare them with the posted and the accepted ones.
-        Also returns the root of its samples, if they are there.
-        """
+        """Recompute a cluster's figures, and compare them with the posted and the accepted figures.
+        Also returns the root of the samples, if they are available."""
         cluster_id = figures.cluster_id
         try:
             if hour is None:
@@ -340,7 +338,7 @@ class ReportCheck:
 
 
 def _follow(queue: _Queue, accepted: dict[ClusterId, int], event: TimedEvent) -> Finding | None:
-    """Note figures that the contract accepted; compare those that waited when they are counted."""
+    """Remember the figures that the contract accepts, and compare them once they become final."""
     fields = event.event.fields
     key = cluster_id, epoch = ClusterId(fields["clusterId"]), Epoch(fields["epoch"])
     figures = fields["figures"]
@@ -382,7 +380,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Compare a sample of shards: its sums and its unused time cannot exceed the cluster's."""
+    """Compare the figures of some shards with the whole cluster's. Neither their sums nor their
+    unused time can exceed the cluster's."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}

@@ -93,7 +93,8 @@ class SampleSource:
     async def hours(
         self, root: Digest, root_of: Callable[[Mapping[ClusterId, ReportedHour]], Digest]
     ) -> dict[ClusterId, ReportedHour]:
-        """The clusters of the report with this root, which `root_of` computes from them.
+        """Return the cluster entries of the report with this root. The callback `root_of`
+        recomputes the root from the entries, to verify them.
 
         Raises NotFound or InvalidInput.
         """
@@ -124,7 +125,7 @@ class SampleSource:
     async def attested_shard(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest, fault_of: FaultFinder
     ) -> bytes:
-        """Like `shard`, but the batches follow the chips' proofs and an empty line."""
+        """Like `shard`, but the file has the chips' proofs, an empty line, and then the batches."""
         name = to_hex(root)
         path = f"/v1/peer/epochs/{epoch}/clusters/{cluster_id}/shards/{shard}/roots/{name}/proofs"
         return await self._read(f"proofs/{epoch}-{name}.jsonl", path, fault_of)

@@ -2,7 +2,7 @@
 
 1. Choose the shards: all, or some at random.
 2. A worker recomputes each from the archive's file. If that is missing or wrong, the batches come
-   from the folder or a reporter. An attested shard always does, together with its proofs.
+   from the folder or a reporter. An attested shard's batches and proofs always come from there.
 3. Add up the sums. The root comes from the recomputed shards and the listed roots of the others.
 """
 

@@ -176,7 +176,7 @@ def _subject(loan_id: _LoanId) -> str:
 
 
 def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
-    """A payment covers whole units of interest, then principal, then the fraction of interest."""
+    """Replay a repayment: whole units of interest, then principal, then fractional interest."""
     amount = fields["interestUsd6"] + fields["principalUsd6"]
     interest, debt = loan.interest_at(now), loan.debt_up(now)
     principal = min(max(0, amount - interest // INTEREST_SCALE), loan.principal)
@@ -196,7 +196,7 @@ def _repaid(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
 
 
 def _sold(loan: _Loan, fields: Mapping[str, Any], now: int) -> list[Line]:
-    """Collateral is sold only while it is offered, and never below the offered price."""
+    """Check a sale of collateral: it must have been on offer, at no more than the price paid."""
     price, loan.sold_for = fields["priceUsd6PerShare"], fields["amountUsd6"]
     auction = loan.auction_price if now >= loan.auction_from else 0
     offered = [price for price in (auction, loan.ask if now < loan.ask_until else 0) if price]

@@ -3,7 +3,7 @@ specifications on chain, and compares every line.
 
 A lender's due is known only to its own contract. It is read as of the distribution's block, which
 needs an archive node. Without one, the other lines are checked with the amounts that the lenders
-got, and those are listed as unchecked.
+got, and the lenders' lines are listed as unchecked.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
-"""The chain's facts on which a proof depends: an hour's reporters, and since when a cluster lists
-a GPU. All methods are for epochs that have begun, and raise Unavailable or ChainError."""
+"""Reads the chain data needed to judge a proof: an hour's reporters, and when GPUs were listed.
+
+All methods are for epochs that have begun, and raise Unavailable or ChainError.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,7 @@ class ChipHistory:
         return found
 
     async def standing(self, claims: Iterable[Claim], epoch: Epoch) -> dict[str, list[Claim]]:
-        """The claims to each contested chip that stand in `epoch`, by PDI."""
+        """The valid claims to each contested chip in `epoch`, by the chip's identifier (PDI)."""
         by_chip = contested(claims)
         clusters = {claim.cluster_id for listed in by_chip.values() for claim in listed}
         listings = {cluster_id: await self.listings(cluster_id, epoch) for cluster_id in clusters}

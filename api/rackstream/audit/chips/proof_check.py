@@ -77,9 +77,10 @@ class ProofCheck:
         return {claim.gpu_id: claim.pdi for claim in claims_in(own) if claim.gpu_id in admitted}
 
     def counted_twice(self, epoch: Epoch, pdis: list[str]) -> int:
-        """Note the chips that a report counted. Returns how many were noted before in that hour.
+        """Record the chips that a report counted, and return how many were already counted that
+        hour.
 
-        Reporters could leave out a rival's claim, and only this comparison shows it.
+        Only this comparison reveals reporters that ignored another cluster's claim to a chip.
         """
         counted = self._counted.setdefault(epoch, set())
         for old in sorted(self._counted)[:-_COMPARED_EPOCHS]:

@@ -64,7 +64,6 @@ STYLE: Any = {
 
 
 def draw(result: DemoResult, path: Path) -> None:
-    """Write the chart as a PNG."""
     import matplotlib as mpl
     from matplotlib.figure import Figure
 
@@ -241,7 +240,8 @@ def _bars(
     marked: Mapping[str, str],
     decimals: int = 2,
 ) -> None:
-    """Draw the parts of a whole as bars. Parts that are not `marked` with a colour are blue."""
+    """Draw the parts of a whole as bars. `marked` gives some parts a colour; the others are
+    blue."""
     names, amounts = list(parts_usd6), add_up_in_cents(list(parts_usd6.values()))
     total, values = max(sum(amounts), 1), [amount / USD for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]

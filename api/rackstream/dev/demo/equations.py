@@ -46,7 +46,7 @@ from rackstream.types import Address, Epoch
 
 @dataclass(frozen=True)
 class HolderResult:
-    """A holder's result in 10⁻⁶ dollars, with that of its loan wallet."""
+    """A holder's result in 10⁻⁶ dollars, including the result of its loan wallet."""
 
     name: str
     address: Address

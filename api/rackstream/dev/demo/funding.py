@@ -57,7 +57,6 @@ class Funding:
         )
 
     def to_json(self) -> dict[str, Any]:
-        """This result's part of `summary.json`."""
         totals, loan, price = self.totals, self.loan, self.financing.terms.price_usd6
         offering = {
             "sharePriceUsd6": price,

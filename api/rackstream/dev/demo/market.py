@@ -38,7 +38,7 @@ TRADED_SHARES = 50_000
 """Whole shares, at the price of the offering."""
 
 _MAX_LEASED_GPUS = 3_000
-"""A lease has a third of these GPUs, and their ids must fit into one transaction."""
+"""The most GPUs that are leased. Each lease takes a third, whose ids must fit one transaction."""
 _PATIENCE_SECONDS = 180.0
 _POLL_SECONDS = 0.05
 
@@ -52,7 +52,8 @@ def leased_gpus(trace: Trace, gpu_count: int) -> list[list[TraceSeries]]:
 
 
 class DemoMarket:
-    """Acts for operator, lessees, keeper, seller and buyer. `rent_usd6` is for a GPU-hour."""
+    """Sends the transactions of operator, lessees, keeper, seller and buyer. `rent_usd6` is the
+    price of a GPU-hour."""
 
     def __init__(
         self,
@@ -160,7 +161,8 @@ class DemoMarket:
         )
 
     async def _statement(self, lease: GpuLease, until_epoch: Epoch) -> AgreedStatement:
-        """Ask until a quorum has seen the hour's report: reporters can be behind, or restarting."""
+        """Fetch a lease's statement. Retries until a quorum has seen the hour's report, because
+        reporters can lag or restart."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         reporters = [reporter.address for reporter in dev_accounts.REPORTERS]
         while True:

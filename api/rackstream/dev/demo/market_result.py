@@ -57,7 +57,6 @@ class MarketResult:
         ]
 
     def to_json(self) -> dict[str, Any]:
-        """This result's part of `summary.json`."""
         return {
             "leasedGpus": self.gpus,
             "rentUsd6PerGpuHour": self.rent_usd6,

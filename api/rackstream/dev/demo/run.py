@@ -98,7 +98,7 @@ class DemoOptions:
         epochs: Maximum number of replayed epochs.
         an_hour: Average number of requests per epoch.
         price_usd6: Price of a busy leased GPU-hour, in 10⁻⁶ dollars.
-        rent_usd6: With the market, the price of any leased GPU-hour, which counts instead.
+        rent_usd6: Price of a leased GPU-hour, busy or not. Replaces `price_usd6` with the market.
     """
 
     trace: Path | None
@@ -243,7 +243,7 @@ def _run(
 
 
 def _anchor(trace: Trace) -> int:
-    """The start of the first epoch, in Unix seconds: the latest one for which no sample is in the
+    """Choose the latest start of the first epoch (Unix seconds) that puts no sample in the
     future."""
     length = (trace.end_ms - trace.start_ms + 999) // 1_000
     return (int(time.time()) - length) // EPOCH_SECONDS * EPOCH_SECONDS

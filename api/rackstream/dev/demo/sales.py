@@ -133,7 +133,6 @@ class Sales:
 
 
 def equations_of_sales(sales: Sales) -> list[Equation]:
-    """The equations about inference payments."""
     asked, receipts, income = sales.plan.requests, sales.receipts, sales.income
     quoted = [PRICE.charge_up_usd6(sent.context_tokens, sent.generated_tokens) for sent in asked]
     by_voucher, by_x402 = sales.by_voucher, sales.by_x402
@@ -216,7 +215,7 @@ def equations_of_sales(sales: Sales) -> list[Equation]:
 
 
 def _is_proven(proven: ProvenReceipt, sales: Sales) -> bool:
-    """Whether signature, proof and the root on chain are valid. Customers can check the same."""
+    """Whether a receipt's signature, Merkle proof and on-chain root are valid."""
     opened = sales.opened
     try:
         proven.verify(gateway_domain(opened.chain_id, opened.payments))

@@ -61,7 +61,7 @@ a crash cannot lose a final one."""
 _BLOCKS_ON_TOP = 20
 """Empty blocks after each report. With the hour's transactions, they make its collections final."""
 _REQUESTS_A_CHECKPOINT = 100
-"""Ten of these requests are paid by x402, with up to two transactions each."""
+"""Requests between two checkpoints. Ten are paid by x402, with up to two transactions each."""
 
 _COLLECT_PATIENCE_SECONDS = 120.0
 _POLL_SECONDS = 0.04

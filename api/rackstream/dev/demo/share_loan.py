@@ -1,4 +1,4 @@
-"""The demo's loan against shares, which their income repays before the demo ends.
+"""The demo's loan against shares. The shares' income repays it before the demo ends.
 
 1. Once half of the hours are replayed, the lender offers three quarters of the income that is
    already streaming to the collateral. That income is certain, whatever the later hours bring.
@@ -38,7 +38,7 @@ def lender_funds_usd6(share_price_usd6: int) -> int:
 
 
 def principal_down(streaming_usd6: int, supply: int, share_price_usd6: int) -> int:
-    """The loan in whole cents, if `streaming_usd6` are still to stream to `supply` units."""
+    """The loan's principal in whole cents, given the income that is yet to stream to all shares."""
     certain = streaming_usd6 * PLEDGED_SHARES * SHARE // supply
     return min(certain * 3 // 4, lender_funds_usd6(share_price_usd6)) // _CENT_USD6 * _CENT_USD6
 
@@ -48,11 +48,11 @@ def _limit_down(share_price_usd6: int) -> int:
 
 
 class DemoShareLoan:
-    """Acts for lender, KYC provider, borrower and keeper.
+    """Sends the loan's transactions for lender, KYC provider, borrower and keeper.
 
     Attributes:
         wallet: The loan wallet; None until the loan is taken.
-        steps: The Unix second and the words of each step.
+        steps: The Unix second and the description of each step.
     """
 
     def __init__(self, opened: LocalCluster, chain: LocalChain, deployment: Deployment) -> None:
@@ -72,7 +72,8 @@ class DemoShareLoan:
         self._is_released = False
 
     async def borrow(self) -> None:
-        """Take the loan, unless it is taken or no income streams. The figures must not be stale."""
+        """Take the loan, unless it exists or no income is streaming. The figures must not be
+        stale."""
         chain, loans = self._chain, self.contract
         if self.wallet is not None or not await chain.retry(self._principal):
             return

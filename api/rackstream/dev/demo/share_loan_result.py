@@ -91,7 +91,6 @@ class ShareLoanResult:
         ]
 
     def to_json(self) -> dict[str, Any]:
-        """This result's part of `summary.json`."""
         return {
             "borrower": BORROWER.address,
             "lender": LENDER.address,

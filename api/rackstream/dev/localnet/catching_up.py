@@ -1,6 +1,7 @@
 """Brings the chain of `rackstream up` to the present.
 
-`settle` pays the leases of new final epochs; `counted` returns the newest such epoch.
+The functions take two callbacks. `settle` makes the lease customers pay for epochs that have become
+final. `counted` returns the newest final epoch.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ async def catch_up(
 ) -> None:
     """Replay the past hours as fast as the reporters can process them. The keeper must be off.
 
-    Only the first lender lends, so that users can lend the rest.
+    Only the first lender funds the cluster's loan, which leaves the rest for users to lend.
     """
     assert opened.financing is not None, "a chain that starts in the past has an offering"
     lenders = dev_accounts.LENDERS[:1]

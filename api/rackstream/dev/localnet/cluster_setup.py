@@ -102,8 +102,8 @@ def spec_of(
 
 
 def cluster_of(gpus: GpuSet, until_ms: int = UINT64_MAX) -> ClusterFile:
-    """The first cluster. It has as many H100s as run at once before `until_ms`: a trace's
-    containers come and go, and counted one by one they would fail the acceptance test."""
+    """Describe the first cluster. Its GPU count is the most that run at once before `until_ms`.
+    Counting every container of the trace would fail the acceptance test, as they come and go."""
     count = gpus_at_once(gpus, until_ms)
     spec = spec_of("H100-SXM5-80GB", "eu-north-1", count, PRICE_PER_GPU_USD6, gpus)
     return ClusterFile("Rackstream Cluster 1", "RACK1", None, OFFERED_SHARES * SHARE, spec, gpus)

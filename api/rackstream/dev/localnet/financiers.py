@@ -1,7 +1,6 @@
-"""Steps after the offering while hours are replayed: the acceptance test, the rest of the price,
-the loan and its payments.
+"""Finances the cluster during a replay: the acceptance test, the supplier's payment, and the loan.
 
-Hours pass in seconds, too fast for a keeper, so its calls are made here with its account.
+Replayed hours pass too fast for a real keeper, so this module sends the keeper's transactions.
 """
 
 from __future__ import annotations
@@ -25,8 +24,8 @@ _GRACE_SECONDS = 60 * SECONDS_A_DAY
 
 
 class Financiers:
-    """Acts for keeper, sponsor, trustee and `lenders`. `on_step` gets the Unix second and the words
-    of each step."""
+    """Sends the transactions of keeper, sponsor, trustee and `lenders`. The callback `on_step`
+    receives each step's Unix second and description."""
 
     def __init__(
         self,
@@ -110,7 +109,7 @@ class Financiers:
             await self._note("Sponsor and trustee lift the lock-up, although no GPU is accepted")
 
     async def _decide(self, call: VehicleCall) -> None:
-        """Sponsor and trustee agree to a call, and the Vehicle makes it."""
+        """Let sponsor and trustee approve a call, and let the Vehicle execute it."""
         vehicle = self._vehicle
         for office in (dev_accounts.ISSUER, dev_accounts.TRUSTEE):
             signer = dev_accounts.account(office).signer

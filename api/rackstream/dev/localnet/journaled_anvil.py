@@ -1,11 +1,11 @@
-"""Anvil with cheap checkpoints, for a chain that only has to outlive the node, not this process.
+"""Anvil with cheap checkpoints, which survive a crash of the node but not of this process.
 
 A full checkpoint writes the whole chain, so its cost grows with every block. Here only the first
-checkpoint is a full one. Later ones add the new blocks' times and transactions to a journal in
-memory. After a crash, a second node that no client knows mines the journal again, which gives the
-same blocks, and writes a full checkpoint. The node restarts from that.
+checkpoint is full. Later ones add the new blocks' times and transactions to a journal in memory.
+After a crash, a private second node replays the journal, which gives the same blocks, and writes a
+full checkpoint. The main node restarts from that checkpoint.
 
-After the first checkpoint, only transactions may change the state: the journal has nothing else.
+After the first checkpoint, change the state only by transactions: the journal records nothing else.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class _Entry:
 
 
 class JournaledAnvil(Anvil):
-    """An Anvil whose file `state` is usually older than its newest checkpoint."""
+    """An Anvil that keeps new checkpoints in memory, so its file `state` is usually outdated."""
 
     options = ("--prune-history", str(_KEPT_STATES))
 
@@ -65,7 +65,7 @@ class JournaledAnvil(Anvil):
         self._saved_number = newest
 
     def _replay(self) -> None:
-        """Mine the journal on top of the full checkpoint, and replace that."""
+        """Replay the journal on top of the full checkpoint, and save the result as the new one."""
         log = self._program.log
         second = Anvil(free_ports(1)[0], self._state, log, genesis_time=self._genesis_time)
         second.options = (*self.options, "--no-mining", "--order", "fifo")

@@ -15,7 +15,7 @@ from rackstream.features.leases.reader.book import LeaseBook, read_book
 from rackstream.types import GpuId
 
 _HOST = "gpus.example"
-"""The GPUs are replayed, so there is no machine to log in to."""
+"""A placeholder host. The GPUs are replayed, so there is no machine to log in to."""
 
 
 class Lessors:
@@ -29,7 +29,7 @@ class Lessors:
         self._seen = 0
 
     async def assign(self) -> None:
-        """Serve new leases on the standing offers. Users serve the leases on their own offers."""
+        """Assign GPUs to new leases of the built-in offers. Users do so for their own offers."""
         if not self._clusters:
             return
         chain, platform = self._actors.chain, self._actors.platform

@@ -71,7 +71,7 @@ class ExternalNode:
 
 
 class LocalChain:
-    """The chain of `node`, which `supervisor` restarts, accessed through `client`."""
+    """A client for the chain that `node` runs. `supervisor` restarts the node if it dies."""
 
     def __init__(self, client: ChainClient, node: Node, supervisor: Supervisor) -> None:
         self.client = client

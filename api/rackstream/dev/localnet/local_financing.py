@@ -39,8 +39,8 @@ _LENDERS_BPS = dict(zip(dev_accounts.LENDERS, (6_000, 4_000), strict=True))
 
 @dataclass(frozen=True)
 class LocalFinancing:
-    """A sold offering and the facility for its loan. `steps` says what has happened until the
-    cluster went live, each with its Unix second."""
+    """A completed offering, and the facility for the cluster's loan. `steps` lists the events until
+    the cluster went live, each with its Unix second."""
 
     offering: Address
     vehicle: Address

@@ -147,7 +147,7 @@ def run_local_stack(options: Options, launcher: Launcher, output: Console) -> No
 
 
 class _Run:
-    """One run, which continues `saved` unless that is None."""
+    """One run of `rackstream up`. It continues the earlier run `saved`, if there is one."""
 
     def __init__(
         self,
@@ -514,7 +514,8 @@ def _node(
 def _database(
     options: Options, supervisor: Supervisor, launcher: Launcher, ending: ExitStack, now: int
 ) -> Iterator[Callable[[str], str]]:
-    """Start PostgreSQL during the block. The result then maps a database's name to its URL."""
+    """Run PostgreSQL during the `with` block. Yields a function from a database's name to its
+    URL."""
     if options.database_url is not None:
         external = ExternalPostgres(options.database_url, f"rackstream_up_{now}")
         ending.callback(external.drop)

@@ -34,8 +34,8 @@ gateway starts no collection before that, so this is also how long income takes 
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
-"""Empty blocks come a second apart at first. Checkpoints take longer as the chain grows, so it then
-grows more slowly."""
+"""Empty blocks come a second apart at first. The interval grows with the chain, because a longer
+chain makes checkpoints slower."""
 _CHECKPOINT_SECONDS = 30
 _BACKLOG_SECONDS = 15
 """The pause between two messages about missed hours that are not reported yet."""
@@ -146,8 +146,8 @@ async def keep_running(
 async def _buy(
     customers: InferenceCustomers, requests: Sequence[LlmRequest], say: Callable[[str], None]
 ) -> None:
-    """Send the recorded requests repeatedly. A round ends once its vouchers have paid for the time
-    since the last one; payments by x402 arrive apart from these."""
+    """Send the recorded requests in rounds, forever. A round ends once its vouchers have paid the
+    budget for the time since the previous round. x402 payments come on top."""
     paid_until, spent_usd6 = time.monotonic() - _STARTING_SECONDS, 0
     for request in cycle(requests):
         try:

@@ -48,8 +48,8 @@ class StateRefused(ProcessFailure):
 
 @dataclass(frozen=True)
 class OwnCluster:
-    """This machine's cluster. Its GPUs serve from the Unix second `since`; without `uuids`, it has
-    a synthetic one."""
+    """The cluster made of this machine's GPUs, in service from the Unix second `since`. If `uuids`
+    is empty, it has one synthetic GPU."""
 
     cluster_id: int
     since: int

@@ -34,8 +34,8 @@ HOST = "127.0.0.1"
 _READY_PATIENCE_SECONDS = 90.0
 
 _MIN_REPORTER_POLL_MS = 120
-"""Reporters read the chain's state for every block that they see. Batches and proposals do not wait
-for this: they make a reporter read it at once."""
+"""The shortest interval at which reporters poll the chain, since they read its state for each block
+they see. Batches and proposals trigger an immediate read, so they are not delayed."""
 
 
 @dataclass(frozen=True)
@@ -190,7 +190,7 @@ class ServiceProcesses:
 
     @contextmanager
     def starting_gateway(self, gateway: GatewayOptions, web: WebOptions | None) -> Iterator[None]:
-        """Start the gateway during the block, and the n-gram model's server if it has a port."""
+        """Start the gateway while the `with` block runs, and the n-gram server if it has a port."""
         programs = [self._upstream(gateway)] if gateway.upstream_port else []
         programs.append(self._gateway(gateway, web))
         with self._starting(programs):
@@ -200,7 +200,7 @@ class ServiceProcesses:
 
     @contextmanager
     def starting_web(self, web: WebOptions, gateway: GatewayOptions) -> Iterator[None]:
-        """Start the web pages during the block."""
+        """Start the web pages while the `with` block runs."""
         program = self._web(web, gateway)
         with self._starting([program]):
             yield
@@ -242,7 +242,7 @@ class ServiceProcesses:
 
     @contextmanager
     def _starting(self, programs: Sequence[Program]) -> Iterator[None]:
-        """Launch programs, and supervise them after the block."""
+        """Launch programs, let the `with` block run while they start, and then supervise them."""
         try:
             for program in programs:
                 self._programs.append(program)

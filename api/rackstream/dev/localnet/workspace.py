@@ -44,8 +44,8 @@ def clear(folder: Path, keep: str = "") -> None:
 
 @contextmanager
 def clearing(folder: Path) -> Iterator[None]:
-    """Empty the folder at once, and delete its files during the block. Deleting a database server's
-    files takes seconds."""
+    """Empty the folder at once, and delete its old files while the `with` block runs, because
+    deleting a database's files takes seconds."""
     trash = folder.with_name(f".{folder.name}.old")
     trash.mkdir(exist_ok=True)
     if not folder.is_symlink():

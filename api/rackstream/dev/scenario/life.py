@@ -156,7 +156,8 @@ class Life:
     # -------------------------------------------------------------- a month
 
     def _pass_days(self, days: int, month: int, replacement: Sequence[VehicleCall] = ()) -> None:
-        """Report each day at its end. The last day's reports are mined with what happens then."""
+        """Post each day's reports at its end. The last day's are left for the caller's next
+        block."""
         for day in range(days):
             if day:
                 self._mine()
@@ -231,7 +232,7 @@ class Life:
         return calls
 
     def _replace_operator(self, calls: Sequence[VehicleCall]) -> None:
-        """The old operator withdraws first: whatever it leaves belongs to its successor."""
+        """Replace the operator. It withdraws first, because its successor gets whatever is left."""
         self._dismissed_usd6 = self._model.operator_earned
         if self._dismissed_usd6:
             self._waiting.append(self._withdrawal(OPERATOR))
@@ -252,7 +253,8 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """Check that the holders block a sale during the four months of the offices' consents."""
+        """Check that the holders block a sale for the four months that the offices' consent
+        lasts."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))
@@ -274,7 +276,8 @@ class Life:
         return _Opening(opens, limit)
 
     def _refinance(self, agreed: _Opening) -> None:
-        """Repay what the payday left of the old loan, unless the new facility would refuse it."""
+        """Refinance the debt that is left after the payday, unless the new facility would
+        refuse."""
         debt = self._model.loans[0].owed(self._now)
         if not max(USD, agreed.limit_usd6 * _MIN_DEPOSIT_BPS // BPS) <= debt <= agreed.limit_usd6:
             return
@@ -302,8 +305,11 @@ class Life:
         ]
 
     def _decide_sale(self, result: MonthResult, defaults: Sequence[bool]) -> None:
-        """Auction the GPUs once the most senior loan is in default. All bidders who meet the floor
-        bid, the buyer last. On the next payday the auction closes, or fails and reopens."""
+        """Auction the GPUs once the most senior loan is in default.
+
+        Each bidder who can meet the floor bids, and the buyer bids last. On the next payday the
+        auction closes, or fails and reopens.
+        """
         lead = next((number for number, debt in enumerate(result.debts) if debt), None)
         if lead is None or not defaults[lead]:
             return

@@ -31,7 +31,6 @@ _TOP_COVERAGE: Final = 5
 
 
 def draw_outcome(outcome: LifeOutcome, path: Path) -> None:
-    """Write the chart as a PNG."""
     import matplotlib as mpl
 
     mpl.use("Agg")

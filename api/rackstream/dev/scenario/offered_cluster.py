@@ -81,7 +81,7 @@ class OfferedCluster:
     chain: QuietChain
     plan: LifePlan
     platform: Platform
-    """The platform's client is closed: `chain` makes all calls."""
+    """The platform, whose client is closed. Make all calls through `chain`."""
     offering: Contract
     vehicle: Contract
     governor: Contract
@@ -114,7 +114,7 @@ class OfferedCluster:
         *args: object,
         agreed: bool = True,
     ) -> list[PlannedCall]:
-        """The offices' consents to a call of the Vehicle, or their objections."""
+        """Plan the calls by which the offices approve, or object to, a call of the Vehicle."""
         data = target.encode(function, *args)
         return [
             call(office.address, self.vehicle, "consent", target.address, data, agreed)

@@ -13,8 +13,8 @@ class MonthResult:
 
     Attributes:
         income: Paid by customers on the payday.
-        operator, reserve, holders: What the payday brought them. Escrow that reports released is
-            deducted from the operator's.
+        operator, reserve, holders: The amount that each got on the payday. The operator's amount is
+            net of escrow that reports have released.
         lenders: The same for each loan.
         debts: What each loan is owed.
         coverage_bps: (rent earned − operating cost) ÷ (interest + principal due by the tables), in

@@ -1,5 +1,5 @@
-"""Runs a plan as an outlook does, without contracts. That also shows the effect of a reserve for
-operating cost and debt service, which no contract has."""
+"""Runs a plan in the exact model alone, without contracts. This can show the effect of a reserve
+for operating cost and debt service, a feature that the contracts lack."""
 
 from __future__ import annotations
 
@@ -23,11 +23,12 @@ RESERVE_DAYS: Final = (0, 30, 60, 90)
 
 @dataclass(frozen=True)
 class ReserveResult:
-    """A life with a reserve for so many days. Amounts are in 10⁻⁶ dollars.
+    """A scenario's result with a payment reserve of a given number of days. Amounts are in 10⁻⁶
+    dollars.
 
     Attributes:
         target: Held back from the holders.
-        operator_short, lenders_short: The most that they lacked on a payday.
+        operator_short, lenders_short: The largest amount that was due but unpaid on a payday.
         default_months: Months in which a loan was in default.
         holders: Paid to the holders.
     """

@@ -252,7 +252,7 @@ class LifePlan:
 
     @property
     def facilities(self) -> tuple[LoanPlan, ...]:
-        """The loans by seniority. That of a refinancing is the second, and has lent nothing yet."""
+        """The loans by seniority. A refinancing loan comes second, and starts with nothing lent."""
         if self.refinancing is None:
             return self.loans
         spare = LoanPlan(0, self.refinancing.rate_bps, self.refinancing.payments)

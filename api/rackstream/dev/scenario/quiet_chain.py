@@ -1,8 +1,8 @@
 """A local chain that is fast enough for years of hourly reports.
 
-Anvil hashes its whole state for every block, which takes longer the more reports there are. A chain
-that forks another one does not. So an empty anvil runs beside the one that is used. Transactions
-are sent in groups, each with the second in which all of it happens.
+Anvil hashes its whole state for every block, which takes longer the more reports there are. Anvil
+skips that hashing on a forked chain, so the scenario runs on a fork of a second, empty anvil.
+Transactions are sent in groups, and each group is mined as one block at a given second.
 """
 
 from __future__ import annotations

@@ -41,7 +41,6 @@ def plan_of(name: str, months: int | None) -> tuple[str, LifePlan]:
 
 
 def run_scenario(name: str, months: int | None, output: Path) -> None:
-    """Run a scenario and report it."""
     console = Console()
     with long_command():
         label, plan = plan_of(name, months)
@@ -55,8 +54,8 @@ def run_scenario(name: str, months: int | None, output: Path) -> None:
 
 
 def _has_comparable_reserves(outcome: LifeOutcome) -> bool:
-    """Whether to compare reserves. They matter for rent in advance, and their model has no sales,
-    cash sweeps or votes."""
+    """Whether the report should compare payment reserves. They matter only with rent in advance,
+    and can be modelled only without sales, cash sweeps and votes."""
     is_plain = outcome.ending is LifeEnding.RUNNING and not any(
         month.is_swept or outcome.plan.is_down(month.number) for month in outcome.months
     )

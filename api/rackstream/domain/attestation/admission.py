@@ -8,8 +8,8 @@
    that has signed for two GPUs of one cluster counts for neither.
 
 So listing somebody's chip gains nothing, and a lessee who makes a rented chip sign elsewhere does
-not hurt its cluster. Claims are proofs, which verify anywhere: a new reporter or an auditor needs
-no table that it would have to trust, and no report waits for that of another cluster.
+not hurt its cluster. Anybody can verify a claim from its proof. A new reporter or an auditor
+therefore needs no trusted table, and no cluster's report waits for another cluster's.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Admission:
 
     Attributes:
         unproven: The reason for each GPU in service that is not admitted.
-        proof_ids: These proofs alone give the same result.
+        proof_ids: The proofs that are enough to reproduce this result.
     """
 
     admitted: frozenset[GpuId]
@@ -116,9 +116,9 @@ def chain_digest(evidence: Evidence) -> bytes:
 def judge(
     proof: Proof, family: str, domain: Eip712Domain, certified: Mapping[bytes, Chip]
 ) -> tuple[list[Verdict], dict[bytes, Chip]]:
-    """Verify each report of a proof. Returns the verdicts, and the chips that are new.
+    """Verify each report of a proof. Returns the verdicts and the newly certified chips.
 
-    `certified` has known chips by `chain_digest`; they cost one signature instead of three.
+    `certified` caches chips by `chain_digest`. A cached chip needs one signature check, not three.
     """
     nonce, verdicts, new = proof.nonce(domain), [], {}
     for name, evidence in proof.reports:
@@ -165,7 +165,7 @@ def contested(claims: Iterable[Claim]) -> dict[str, list[Claim]]:
 
 
 def standing(claims: Iterable[Claim], listings: Listings, epoch: Epoch) -> list[Claim]:
-    """Return a chip's oldest valid claim for each GPU in `epoch`. The holder's comes first."""
+    """Return a chip's valid claims in `epoch`: the oldest for each GPU, the winning claim first."""
     oldest: dict[tuple[ClusterId, GpuId], Claim] = {}
     for claim in sorted(claims):
         listing = listings[claim.cluster_id].get(claim.gpu_id)
@@ -210,7 +210,7 @@ def admit(
 
 
 def relisted(before: Mapping[GpuId, Listing], gpus: Roster, epoch: int) -> dict[GpuId, Listing]:
-    """A cluster's listings under the manifest `gpus`, which is in force from `epoch` on."""
+    """Update a cluster's listings for the manifest `gpus`, which is in force from `epoch` on."""
     listings = {}
     for _, gpu_id, from_ms, until_ms, _ in gpus:
         first = max(from_ms // EPOCH_MS, epoch)

@@ -47,8 +47,8 @@ MAX_PROOF_BYTES: Final = 1024 * 1024
 MAX_REPORTS: Final = 64
 
 LATE_EPOCHS: Final = 2
-"""Reporters take an hour's proofs from agents for this many hours after it. Otherwise an operator
-could delay its reports, rent chips briefly, and answer a week of challenges."""
+"""Reporters accept an hour's proofs for only this many hours after it. Without the limit, an
+operator could delay its reports, rent chips briefly, and answer a week of challenges."""
 
 _MAX_CHALLENGES: Final = 31
 _MAX_CHAIN: Final = 16
@@ -87,7 +87,7 @@ class GpuReport(NamedTuple):
 
 @dataclass(frozen=True)
 class Proof:
-    """One agent's reports for an epoch. `domain` is always that of `agent_domain`."""
+    """One agent's reports for an epoch. The methods take the `domain` from `agent_domain`."""
 
     cluster_id: ClusterId
     agent: Address

@@ -27,9 +27,8 @@ class Placement:
 
 @dataclass(frozen=True, slots=True)
 class LeaseSettlement:
-    """The split of the rent of some hours. `is_stated` is false if the hours were overdue and
-    settled without a statement of the reporters.
-    """
+    """The division of some hours' rent between cluster and lessee. `is_stated` is false if the
+    hours were overdue and were settled without a statement of the reporters."""
 
     holder: Address
     from_epoch: Epoch
@@ -43,7 +42,7 @@ class LeaseSettlement:
 
 @dataclass(frozen=True, slots=True)
 class EarlyEnd:
-    """The split of the rent of the hours that an early end cut off."""
+    """The division of the rent for the remaining hours of a lease that was ended early."""
 
     refund_usd6: int
     fee_usd6: int

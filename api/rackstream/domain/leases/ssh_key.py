@@ -75,7 +75,7 @@ def parse_ssh_key(text: bytes) -> SshKey:
 
 
 def _fields(data: bytes, sizes: tuple[int | None, ...]) -> list[bytes]:
-    """Split data into fields that each follow their length. Raises ValueError."""
+    """Split data into fields, each prefixed with its length. Raises ValueError."""
     fields = []
     for expected in sizes:
         size = int.from_bytes(data[:4])

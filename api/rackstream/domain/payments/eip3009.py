@@ -94,21 +94,19 @@ class Authorization:
 
 
 def receipt_id_of(payer: Address, nonce: Digest) -> bytes:
-    """See `Authorization.receipt_id`."""
     return keccak256(address_bytes(payer) + nonce)[:RECEIPT_ID_BYTES]
 
 
 def unused_hash_of(payer: Address, nonce: Digest) -> Digest:
-    """See `Authorization.unused_hash`."""
     return keccak256(b"unused" + address_bytes(payer) + nonce)
 
 
 @dataclass(frozen=True, slots=True)
 class ExactPayment:
-    """An authorisation with its payer's signature, which is not verified. A contract account
-    defines its own signature format.
+    """An authorisation with its payer's signature, which is not verified yet.
 
-    `may_be_undeployed`: the signature came with the call that deploys the account (ERC-6492).
+    A contract account defines its own signature format. `may_be_undeployed` is true if the
+    signature came with the call that deploys the account (ERC-6492).
     """
 
     authorization: Authorization

@@ -63,8 +63,8 @@ class BatchSummary:
     """A batch without its leaves.
 
     Attributes:
-        root: The Merkle root on chain. A batch that only collects what earlier batches fell short
-            of has no receipts of its own, and repeats the root of an earlier batch.
+        root: The Merkle root on chain. A batch that only collects the unpaid rest of earlier
+            batches has no receipts, and repeats the root of an earlier batch.
         tx_hash, block_number: The transaction with the root; None until it is mined.
         formed_at: The Unix second at which the gateway formed the batch.
         is_final: Whether the transaction has enough confirmations. Then nothing here changes.

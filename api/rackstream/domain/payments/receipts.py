@@ -27,7 +27,7 @@ from rackstream.types import UINT32_MAX, Address, ClusterId, Digest
 RECEIPT_ID_BYTES: Final = 16
 
 NOBODY: Final = Address("0x0000000000000000000000000000000000000000")
-"""The key of a receipt with its own payment instead of a voucher."""
+"""The placeholder `key` in receipts of x402 payments, which have no voucher."""
 
 _FIELDS: Final = (
     ("id", "bytes32"),

@@ -2,8 +2,8 @@
 
 A token consists of up to 8 letters, 3 digits or 3 other characters, including a space before them,
 or of white space. The concatenated tokens of a text are the text. A token does not depend on the
-text before it, so consecutive tokens of a normalised text (`prose`), when concatenated, are
-tokenized in the same way again.
+text before it. So any run of tokens from a normalised text (`prose`) can be joined and split again
+into the same tokens.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _PARAGRAPH: Final = re.compile(r"\n[^\S\n]*\n\s*")
 
 
 def tokenize(text: str) -> list[str]:
-    """The tokens of a text; concatenated, they are the text."""
+    """Split a text into tokens. Joining them gives the text again."""
     return _TOKEN.findall(text)
 
 

@@ -147,7 +147,7 @@ def breakdown_of(
             parts: Sequence[tuple[int, int]] = [
                 (voucher.allocation, left + short_usd6.get(channel, 0))
             ]
-            # Unless money was short, the voucher paid up to its cumulative amount.
+            # Unless the payer lacked funds, the voucher paid up to its cumulative amount.
             paid_usd6[channel] = before + left if channel in short_usd6 else voucher.cumulative_usd6
         else:
             parts = voucher.allocation.parts

@@ -119,7 +119,6 @@ class SessionAuthorization:
     deadline: int
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the payer signs."""
         return TypedMessage(domain, "SessionAuthorization", _SESSION_FIELDS, astuple(self))
 
 
@@ -255,7 +254,6 @@ class Lock:
         }
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the key signed."""
         return lock_message(domain, self.payer, self.key, self.gateway, self.cover_usd6, self.until)
 
     def require_signed(self, domain: Eip712Domain) -> None:

@@ -40,9 +40,8 @@ PAYMENT_SIGNATURE_HEADER: Final = "PAYMENT-SIGNATURE"
 PAYMENT_RESPONSE_HEADER: Final = "PAYMENT-RESPONSE"
 
 MAX_HEADER_CHARACTERS: Final = 16 * 1024
-"""The longest header that is accepted. A contract account's signature may be long; most servers
-accept no longer headers than this.
-"""
+"""The longest accepted header. It leaves room for a contract account's long signature, and most
+servers reject longer headers anyway."""
 
 MAX_OFFERS: Final = 32
 
@@ -238,7 +237,7 @@ class Payment:
 
 
 def _identifier(payment: Mapping[str, Any]) -> str | None:
-    """The payment's identifier. Clients return the extension without one if they do not use it."""
+    """The payment's identifier, if any. Clients that use none echo the extension without it."""
     if payment.get("extensions") is None:
         return None
     extensions = parse_object(payment["extensions"], "extensions")

@@ -125,7 +125,7 @@ def loan_to_value_up(debt_usd6: int, value_usd6: int) -> int | None:
 def hardware_value_down(
     price_usd6: int, *, accepted: int, planned: int, age_seconds: int, life_seconds: int
 ) -> int:
-    """Return the cost of the accepted GPUs, written off in a straight line since going live."""
+    """The book value of the accepted GPUs: their cost, depreciated linearly since going live."""
     if not planned or not life_seconds:
         return 0
     remaining = max(life_seconds - max(age_seconds, 0), 0)

@@ -67,7 +67,8 @@ class IncomeIndex:
         return replace(self, rates_by_end=dict(self.rates_by_end))
 
     def _streamed(self, time: int) -> tuple[int, int]:
-        """Return the amount streamed since the checkpoint, and the rate that has ended."""
+        """Return the amount streamed from the checkpoint until `time`, and the combined rate of the
+        fundings that have run out by then."""
         streamed, ended = self.rate * (time - self.checkpoint), 0
         for end, rate in self.rates_by_end.items():
             if end <= time:
@@ -99,7 +100,7 @@ class EarnedIncome:
     index: int = 0
 
     def until(self, index: int) -> int:
-        """The total income up to the moment when the index had this value."""
+        """The total income earned by the time the income index reached `index`."""
         return self.earned + self.units * (index - self.index)
 
     def change(self, index: int, units: int) -> None:

@@ -20,7 +20,7 @@ HOUR: Final = 3_600
 DAY: Final = 86_400
 
 COST_SCALE: Final = HOUR * 1_000 * BPS
-"""Costs are counted in 1/COST_SCALE of 10⁻⁶ dollars, in which every formula is whole."""
+"""Costs are kept in 1/COST_SCALE of 10⁻⁶ dollars, so that every formula gives an integer."""
 
 INDEX_BITS: Final = 72
 RATE_BITS: Final = 52
@@ -34,7 +34,7 @@ def _up(amount: int, divisor: int) -> int:
 
 @dataclass
 class DividedMoney:
-    """Money that is divided among units: 2⁻⁷² × 10⁻⁶ dollars a unit, the remainder carried."""
+    """Money divided among units, in 2⁻⁷² × 10⁻⁶ dollars per unit. The remainder is carried over."""
 
     units: int
     index: int = 0
@@ -52,11 +52,11 @@ class DividedMoney:
 
 @dataclass
 class LoanModel:
-    """A loan whose interest runs from the second `until` on.
+    """The model of one loan. Interest has been accrued up to the Unix second `until`.
 
     Attributes:
-        prepaid: Repaid outside the waterfall. A loan that began earlier starts with what it lent
-            less its debt.
+        prepaid: The amount repaid outside the waterfall. For a loan that began before the model, it
+            starts as the amount lent minus the debt.
     """
 
     service: DebtService
@@ -240,7 +240,8 @@ class LifeModel:
         return amount
 
     def give_back(self, now: int) -> None:
-        """Let the cushion pay what operator and lenders lack, before the next distribution."""
+        """Pay the shortfall of operator and lenders from the cushion, before the next
+        distribution."""
         self.cushion_returned += min(
             self.cushion - self.cushion_returned, sum(self.short_usd6(now))
         )
@@ -275,8 +276,8 @@ class LifeModel:
 
 
 class Month(NamedTuple):
-    """The GPUs' work until a payday. `energy_wh` is that of each hour. With rent in advance,
-    customers pay another amount than the month has earned."""
+    """The GPUs' work between two paydays. `energy_wh` is per hour. The amounts earned and paid
+    differ if customers pay rent in advance."""
 
     hours: int
     energy_wh: int

@@ -1,9 +1,9 @@
-"""Sets the dollars that a cluster received against the value of its busy GPU-hours.
+"""Compares the dollars that a cluster received with the value of its busy GPU-hours.
 
 1. Each payment is assigned to the days that it is for, in proportion to their busy time.
-2. A day's busy time is the measured one, or more if only that explains the day's energy.
-3. The compared days begin 71 days ago. They end on any day of the last 41, because the income of
-   those days may still be on its way.
+2. A day's busy time is the measured time, raised if the day's energy shows more work.
+3. The compared days begin 71 days ago. Each of the last 41 days is tried as their end, because the
+   income for those days may not have arrived yet.
 4. The income `matches` if it reaches 60 % of the yardstick for one of these ends. It is `low` if it
    does so for none, and the income of at least three days is due.
 
@@ -26,7 +26,7 @@ from rackstream.types import BPS, EPOCH_SECONDS, Epoch
 MIN_BPS: Final = 6_000
 MONTH_DAYS: Final = 30
 LATE_DAYS: Final = 31 + 10
-"""The first day of a month is paid for by a statement that comes ten days after that month."""
+"""The longest usual delay of a day's income: a monthly statement comes ten days after its month."""
 
 MIN_DAYS: Final = 3
 UNCHECKED_DAYS: Final = 45
@@ -49,7 +49,7 @@ class Basis(StrEnum):
 
 
 class Yardstick(NamedTuple):
-    """The rent of a busy GPU-hour on the day `since`, and its change in a year."""
+    """The benchmark for income: a busy GPU-hour's rent on day `since`, and its yearly change."""
 
     basis: Basis
     rent_usd6: int
@@ -107,10 +107,8 @@ class IncomeCheck:
 def income_days(
     first: Epoch, now: Epoch, hours: Iterable[MeteredHour], payments: Iterable[Payment]
 ) -> list[Day]:
-    """The last HISTORY_DAYS and today, oldest first, of a cluster that went live in `first`.
-
-    `payments` are those of unrelated payers.
-    """
+    """List today and the HISTORY_DAYS before it, oldest first. The cluster went live in the epoch
+    `first`. `payments` must come from unrelated payers only."""
     known = range(max(first // 24, now // 24 - HISTORY_DAYS), now // 24 + 1)
     metered: defaultdict[int, list[MeteredHour]] = defaultdict(list)
     for hour in hours:

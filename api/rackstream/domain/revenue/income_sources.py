@@ -27,8 +27,8 @@ class IncomeSources:
 
     Attributes:
         inference_usd6: Including the platform's fee and royalties.
-        payers, largest_bps: Their number, and the largest one's part of what they paid. Accounts
-            that pass on income from outside do not count.
+        payers, largest_bps: The number of payers, and the largest payer's part of the payments.
+            Accounts that pass on income from outside do not count.
         unknown_usd6: From payers behind a contract.
         unpaid_gpu_seconds: Busy time that was not billed, and that no income from outside covers.
             None if customers paid, but the agents do not report which time was billed.
@@ -36,7 +36,7 @@ class IncomeSources:
             whenever it was paid, and the busy time in its periods.
         customers_usd6: What the cluster received from unrelated customers on chain.
         excluded_usd6: Related income, and income from outside that is for other hours.
-        outside_rate_usd6: The income from outside for as many hours, by its latest periods.
+        outside_rate_usd6: The outside income for `hours` hours, at the rate of its latest periods.
     """
 
     hours: int
@@ -80,9 +80,9 @@ def income_sources(
     relations: Sequence[Relation],
     officers: Collection[Address],
 ) -> IncomeSources:
-    """Add up the window that ends in the epoch `now`, for a cluster that went live in `first`.
+    """Sum the income of the window that ends in epoch `now`. The cluster went live in `first`.
 
-    `payments` also has earlier ones that state a period.
+    `payments` also includes payments from before the window, if they state a period.
     """
     window = range(max(first, now - WINDOW_HOURS), now)
     hours = {epoch: figures for epoch, figures in measured.items() if epoch in window}

@@ -55,7 +55,7 @@ class Deal:
     Attributes:
         idle_wh, busy_wh: The energy of all GPUs in an hour at 0 % and at 100 % utilisation.
         debts: By seniority.
-        shortfall_usd6: Running cost that the operator still lacks.
+        shortfall_usd6: Running cost that is still owed to the operator.
     """
 
     terms: CostTerms

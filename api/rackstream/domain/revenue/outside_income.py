@@ -19,7 +19,7 @@ from rackstream.domain.signing.hashing import keccak256
 MAX_DAY: Final = 2**16 - 1
 
 _MARK: Final = bytes(letter | 0x80 for letter in b"line")
-"""No text in UTF-8 begins with these bytes."""
+"""Marks a line's reference. No UTF-8 text begins with these bytes, so none is mistaken for it."""
 
 
 def line_id(reference: str) -> bytes:

@@ -184,7 +184,7 @@ EVENTS: Final[Mapping[Event, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An event that moved `amount` of the payment, out of `of_usd6` that it moved in total."""
+    """An event that moved `of_usd6` in total, of which `amount` belongs to the traced payment."""
 
     event: Event
     block: int

@@ -80,8 +80,8 @@ def hidden_gpu_seconds(day: Sequence[MeteredHour]) -> int:
 def sales_doubts(
     available_gpu_seconds: Mapping[Epoch, int], served_at: Iterable[int]
 ) -> Iterator[Doubt]:
-    """Find requests, by Unix second, in a final hour without available time. The hour before must
-    have none either, since an answer or a sample can cross the full hour."""
+    """Find requests that were served in a final hour in which no GPU was available. The previous
+    hour must have had no available GPU either, because an answer or a sample can span two hours."""
     for epoch, count in sorted(Counter(map(epoch_at, served_at)).items()):
         if available_gpu_seconds.get(epoch) == 0 == available_gpu_seconds.get(Epoch(epoch - 1)):
             text = f"no GPU was available, but receipts show requests: {count:,}"

@@ -36,7 +36,7 @@ class IncomeAccount:
         income: The shares that earn for the payee, and all that they have earned.
         claimed_usd6: What was paid out, in 10⁻⁶ dollars.
         inherited: The part of `income` that came from a lost wallet; negative in that wallet's.
-        successor: The wallet to which everything was recovered.
+        successor: The wallet that replaced this one after it was lost.
         pledged: The shares that earn for the payee, by the taker to whom they are encumbered.
     """
 
@@ -94,7 +94,8 @@ class ShareReplay:
             self._changing(fields["owner"], fields["payee"]).claimed_usd6 += fields["amountUsd6"]
 
     def take_changes(self) -> tuple[bool, set[Earner]]:
-        """Whether the stream changed since the last call, and which accounts did."""
+        """Return the changes since the last call: whether the stream changed, and which
+        accounts."""
         changes = self._is_stream_changed, self._changed
         self._is_stream_changed, self._changed = False, set()
         return changes
@@ -105,8 +106,8 @@ class ShareReplay:
         return self.accounts.setdefault(key, IncomeAccount())
 
     def _transfer(self, sender: Address, receiver: Address, units: int, now: int) -> None:
-        # Read before the supply changes: the remainder that moves the index then belongs to those
-        # who hold afterwards.
+        # Read the index before the supply changes. That change adds a rounding remainder to the
+        # index, and the remainder belongs to the holders after the change.
         index = self.stream.at(now)
         if NOBODY in (sender, receiver) and sender != receiver:
             self.stream.change_supply(now, units if sender == NOBODY else -units)

@@ -20,9 +20,9 @@ NOBODY = Address("0x0000000000000000000000000000000000000000")
 
 
 class Earner(NamedTuple):
-    """A holder, or the payee of income assigned from `owner`'s shares.
+    """An account that earns income: a holder, or a payee to whom `owner` has assigned income.
 
-    After a recovery, an owner can be the payee of its own shares. That is a separate account.
+    After a lost wallet is replaced, an owner can be its own payee. It then has two accounts.
     """
 
     owner: Address
@@ -91,7 +91,7 @@ class StreamAttribution:
         self._fundings = [funding for funding in self._fundings if funding.ends_at > self.clock]
 
     def fund(self, ends_at: int, traced: Fraction) -> None:
-        """Add a funding, of which `traced` is traced, that ends at `ends_at` in stream time."""
+        """Add a funding that ends at `ends_at` in stream time. `traced` is its traced part."""
         self._newest_end = max(self._newest_end, ends_at)
         if traced:
             self._fundings.append(Funding(self.clock, traced, ends_at))

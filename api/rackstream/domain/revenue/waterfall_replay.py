@@ -1,8 +1,8 @@
 """Computes each distribution of a cluster's waterfall from payments, reports and specifications.
 
 `contracts/revenue/interfaces/IWaterfall.sol` defines the rules. This is an independent computation
-in fractions, to check the contract: every due is derived anew, and only what was assigned before is
-carried. Amounts are in 10⁻⁶ dollars, times are Unix seconds.
+in fractions, to check the contract: each amount due is computed from scratch, and only the amounts
+already assigned are carried over. Amounts are in 10⁻⁶ dollars, times are Unix seconds.
 
 1. Add the cluster's events in their order on chain: income, reports, draws, specifications.
 2. Before each distribution, `expected` returns what every level must get.
@@ -195,9 +195,10 @@ class WaterfallReplay:
         return math.floor(final), math.ceil(total)
 
     def next_reserve_epoch(self, at: int) -> Epoch:
-        """The epoch whose specification determines the reserve's terms, if they are updated at
-        `at`: the first one that is not resolved. If available time is paid, a late report still
-        costs something, so it is the first one that is not final.
+        """The epoch whose specification sets the reserve's terms if they are updated at `at`.
+
+        This is the first unresolved epoch. If the operator is paid for available time, it is the
+        first epoch that is not final, because a late report then still adds cost.
         """
         resolved = self._resolved(at)
         if self.pays_available_only:

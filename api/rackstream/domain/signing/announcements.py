@@ -1,4 +1,4 @@
-"""The URL of a party's service, signed with the key that the chain knows the party by."""
+"""A service's URL, signed with the key that identifies its owner on chain."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ _FIELDS: Final = (
 
 @dataclass(frozen=True)
 class Announcement:
-    """A service's URL. A higher `number` replaces it. Only a gateway has a `cluster_id`."""
+    """A service's URL. An announcement with a higher `number` replaces this one. Only gateways set
+    `cluster_id`."""
 
     service: Service
     signer: Address

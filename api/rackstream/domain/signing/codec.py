@@ -22,7 +22,6 @@ _CASE_BIT = bytes.maketrans(b"0123456789abcdef", bytes(8) + b"\x20" * 8)
 
 
 def to_hex(data: bytes) -> str:
-    """Encode bytes as 0x and lower-case hex digits."""
     return "0x" + data.hex()
 
 
@@ -97,7 +96,6 @@ def _parse_address(text: str, field: str) -> Address:
 
 @lru_cache(maxsize=4_096)
 def address_bytes(address: Address) -> bytes:
-    """The 20 bytes of `address`."""
     return bytes.fromhex(address[2:])
 
 

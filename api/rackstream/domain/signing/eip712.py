@@ -85,7 +85,6 @@ class TypedMessage:
 
     @property
     def digest(self) -> Digest:
-        """The digest to sign."""
         return self.domain.digest(self.struct_hash)
 
     def typed_data(self) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""keccak256 of many messages of one size. A million GPUs have eight million inner nodes an hour."""
+"""Fast keccak256 of many equal-sized messages: a million GPUs need eight million hashes an hour."""
 
 from __future__ import annotations
 

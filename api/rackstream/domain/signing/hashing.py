@@ -18,7 +18,6 @@ new_keccak: Callable[[bytes], Any] = _keccak_256
 
 
 def keccak256(data: bytes) -> Digest:
-    """keccak256 of `data`, as in Solidity."""
     digest: bytes = new_keccak(data).digest()
     return Digest(digest)
 

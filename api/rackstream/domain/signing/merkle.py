@@ -56,9 +56,9 @@ def merkle_root(leaves: Iterable[Digest]) -> Digest:
 
 
 def subtrees(leaves: Iterable[Digest], depth: int) -> Iterator[tuple[list[Digest], list[Digest]]]:
-    """The leaves and the proof of each node at `depth`. A node is its leaves' `merkle_root`.
+    """Return the leaves below each node at `depth`, and the node's proof.
 
-    The tree must have at least 2^depth leaves.
+    A node's hash is the `merkle_root` of its leaves. The tree must have at least 2^depth leaves.
     """
     nodes = _build(sorted(leaves))
     first_leaf = len(nodes) // 2

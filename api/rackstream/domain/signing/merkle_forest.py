@@ -11,7 +11,7 @@ from rackstream.domain.signing.hash_arrays import keccak256_columns
 
 
 def merkle_roots(trees: NDArray[Any], leaves: NDArray[np.void]) -> NDArray[np.void]:
-    """The `merkle_root` of each tree, ascending by its number. `trees` has each leaf's number."""
+    """Compute the root of each tree, in order of tree number. `trees[i]` is the tree of leaf i."""
     order = np.argsort(trees, kind="stable")
     sizes = np.bincount(trees)
     sizes = sizes[sizes > 0]

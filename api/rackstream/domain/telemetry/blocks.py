@@ -141,8 +141,10 @@ class BatchColumns:
         )
 
     def samples_of(self, is_chosen: NDArray[np.bool_] | None = None) -> Columns:
-        """The samples of these batches, with the columns of `_SAMPLE`; default: of all. The
-        columns may be this object's own."""
+        """The samples of the chosen batches (default: all), with the columns of `_SAMPLE`.
+
+        The result may share its arrays with this object.
+        """
         runs, values = self.runs, self.values
         if is_chosen is not None and not is_chosen.all():
             runs = rows_of(runs, _members(self.run_counts, is_chosen))
@@ -200,7 +202,7 @@ def _frame(columns: Iterable[NDArray[Any]]) -> bytes:
     parts = [column.tobytes() for column in columns]
     compressor = zstandard.ZstdCompressor(level=1, write_checksum=True)
     frame = compressor.compressobj(sum(map(len, parts)))
-    # Each column gets its own code table, and those of hashes are only copied.
+    # Each column gets its own compression table. Columns of hashes are only copied.
     end = zstandard.COMPRESSOBJ_FLUSH_BLOCK
     return b"".join([frame.compress(part) + frame.flush(end) for part in parts]) + frame.flush()
 

@@ -247,7 +247,7 @@ def epoch_figures(
 
 
 class Totals(NamedTuple):
-    """The figures of any period. Those of more than an epoch may not fit in 32 bits."""
+    """The figures of a period of any length. Beyond one epoch, they may exceed 32 bits."""
 
     energy_wh: int
     contracted_gpu_seconds: int
@@ -257,7 +257,7 @@ class Totals(NamedTuple):
 
 
 def floor_totals(measured: Measured, max_watts: int) -> Totals:
-    """The sums as whole GPU-seconds and watt-hours, rounded down, which preserves their order."""
+    """Round the sums down to GPU-seconds and watt-hours. This keeps billable ≤ busy ≤ available."""
     energy_mj = min(measured.energy_mj, measured.contracted_ms * max_watts)
     return Totals(
         energy_wh=energy_mj // MJ_PER_WH,

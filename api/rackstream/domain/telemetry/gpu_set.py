@@ -213,7 +213,6 @@ class GpuSet:
         return {"clusterId": self.cluster_id, "gpus": [gpu.to_json() for gpu in self.gpus]}
 
     def to_manifest(self) -> str:
-        """The manifest as JSON text."""
         return json.dumps(self.to_json(), indent=1, ensure_ascii=False)
 
     @classmethod

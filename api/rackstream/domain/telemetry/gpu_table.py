@@ -31,7 +31,8 @@ _GPU_ID: Final = slice(20, 52)
 
 
 class GpuTable:
-    """GPUs ascending by (agent, id). `uuids` has the joined UUIDs of each page."""
+    """A manifest's GPUs, sorted by (agent, id). `uuids` holds the concatenated UUIDs of each
+    page."""
 
     def __init__(self, roster: Roster, uuids: Sequence[bytes]) -> None:
         self.roster = roster
@@ -110,8 +111,10 @@ class GpuTable:
         return table
 
     def since(self, earlier: GpuTable) -> tuple[list[GpuId], list[GpuRecord]]:
-        """The arguments of `earlier.changed` that give this table. Raises Oversized if there are
-        more than a page of either."""
+        """Return the GPUs removed and added since `earlier`, as arguments for `changed`.
+
+        Raises Oversized if either list is longer than a page.
+        """
         removed: list[GpuId] = []
         added: list[GpuRecord] = []
         start = 0

@@ -40,13 +40,13 @@ class ReceivedBatch(NamedTuple):
 
 
 class PackedBatch(NamedTuple):
-    """A batch with all that its checks and its row need. It has no object for each sample, so it
-    passes quickly between processes.
+    """A batch in binary form, with the fields needed to check and store it. It has no object for
+    each sample, so it passes quickly between processes.
 
     Attributes:
         account: The agent's address as bytes.
         gpus: The GPUs of its samples, by epoch.
-        packed: Without a time of arrival.
+        packed: The binary form, without a time of arrival.
     """
 
     id: Digest
@@ -118,7 +118,6 @@ def batch_starts(packed: bytes) -> list[int]:
 
 
 def unpack_batches(packed: bytes) -> Iterator[ReceivedBatch]:
-    """Decode concatenated batches."""
     for at in batch_starts(packed):
         count, cluster_id, agent, sequence, through_ms, received_at_ms, source, root, signature = (
             HEADER.unpack_from(packed, at)

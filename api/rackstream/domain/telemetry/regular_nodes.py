@@ -1,8 +1,8 @@
 """Merges the GPUs of regular nodes, so that a close computes each of them like a single GPU.
 
-A node is *regular* if its GPUs have the same interval, time in service and admission, each of its
-batches is a single run (`blocks`) of all of them at a time of its own, no sample has an XID, and no
-counter decreases. Its GPUs then cover the same time, and sums of their values give the sums of
+A node is *regular* if its GPUs have the same interval, time in service and admission, each batch is
+one run (see `blocks`) of all its GPUs, no two batches have the same time, no sample has an XID, and
+no counter decreases. Its GPUs then cover the same time, and sums of their values give the sums of
 their figures. A node is named by the row of its first GPU in the roster.
 
 Nearly all samples are of regular nodes. Their times and GPUs are read once for each batch.
@@ -27,13 +27,14 @@ _Positions = NDArray[np.intp]
 
 
 class Merged(NamedTuple):
-    """The kept samples. A batch of a regular node has only one: the sums, as of its first GPU.
+    """The samples after merging. Each batch of a regular node becomes one sample of the node's
+    first GPU, which holds the batch's sums.
 
     Attributes:
         samples: In the order of each GPU's batches. `gpu` is a row of the roster, `at` the time
             since the window's start, and `batch` a position among the batches of all parts.
         counts: The number of samples of each batch, kept or not, after merging.
-        stand_ins: For each GPU, the one that has its samples.
+        stand_ins: For each GPU, the row of the GPU that now holds its samples.
     """
 
     samples: Columns
@@ -91,11 +92,11 @@ def merge_regular(
 
 
 class _Part(NamedTuple):
-    """Batches with their positions among all.
+    """A group of batches. `batches` is its range among the batches of all groups.
 
     Attributes:
         rows: For each of its GPUs the row in the roster, or -1.
-        whole: For each of its GPUs, the length at which a run from there is a whole node, or 0.
+        whole: For each of its GPUs, the size of the complete node that starts there, or 0.
     """
 
     columns: BatchColumns

@@ -1,4 +1,4 @@
-"""A cluster's GPUs by agent and shard, in 72 bytes each: all that measuring needs of a manifest.
+"""The part of a manifest that measuring needs: the GPUs by agent and shard, in 72 bytes each.
 
 A *node* is the GPUs of one agent. A *shard* is the nodes whose agents' addresses have the same
 first byte.

@@ -21,7 +21,7 @@ from rackstream.types import UINT32_MAX, Epoch
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """One version of the rules. A rule that a later version changes becomes a field here."""
+    """One version of the rules. It has a field for each rule that differs between versions."""
 
     draining_xids: frozenset[int]
     """The errors that count as downtime."""
@@ -29,8 +29,8 @@ class Rules:
     """Whether the samples' tree is that of `sample_tree`, and proposals list its shards. Otherwise
     the tree is `SampleSet`'s, and proposals list batches."""
     needs_proofs: bool = False
-    """Whether a cluster that promises attestation loses the samples of GPUs whose chips did not
-    sign (`rackstream.domain.attestation.admission`)."""
+    """Whether an attested cluster's samples are dropped for GPUs whose chips did not sign
+    (`rackstream.domain.attestation.admission`)."""
 
     def measure_gpu(
         self, gpu: ServiceWindow, samples: Iterable[Sample], start_ms: int, end_ms: int
@@ -141,7 +141,8 @@ def schedule_of(recorded: Mapping[int, Epoch], switch_overs: Mapping[int, Epoch]
     """A deployment's schedule: the one `recorded` in its record, which may skip versions, or else
     this release's. `switch_overs`, from the settings, override it.
 
-    A version that is not in `switch_overs` is left out if they postpone an earlier one beyond it.
+    If `switch_overs` postpones a version past the start of a later version that it does not list,
+    the later version is left out.
 
     Raises:
         OutOfRange: This release does not know a version.

@@ -10,8 +10,8 @@ The tree has four levels. Each is a standard Merkle tree over the roots of the l
 
 The contracts hash sorted pairs, so the concatenated proofs of the levels are an ordinary proof.
 
-Only canonical samples of registered GPUs are in the tree. A sample that lost against another one of
-the same GPU and time must stay out: with it, anybody could refute true figures.
+Only canonical samples of registered GPUs are in the tree. Of two samples with the same GPU and
+time, the discarded one must stay out, or anybody could use it to refute true figures.
 
 A sample belongs to the node that its GPU is registered to in the epoch, even if a former agent
 signed it before the epoch.
@@ -29,7 +29,7 @@ from rackstream.types import ZERO_DIGEST, Digest
 
 
 class NodeTree:
-    """The two lower levels, over one node's canonical samples."""
+    """The reading and node levels of the tree, built from one node's canonical samples."""
 
     def __init__(self, samples: Iterable[Sample]) -> None:
         self._leaves: defaultdict[int, list[Digest]] = defaultdict(list)

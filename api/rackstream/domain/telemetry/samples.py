@@ -118,7 +118,6 @@ def sample_leaf(sample: Sample) -> Digest:
 
 
 def sample_leaves(samples: Iterable[tuple[bytes, int, int, int, int, int]]) -> Iterator[Digest]:
-    """Compute `sample_leaf` for each sample."""
     return keccak256_each(keccak256_each(starmap(_SAMPLE_WORDS.pack, samples)))
 
 
@@ -131,7 +130,7 @@ def batch_digest(
     energy_source: EnergySource,
     samples_root: Digest,
 ) -> Digest:
-    """`SampleBatch.digest`, from the fields that it covers."""
+    """Compute `SampleBatch.digest` without building a `SampleBatch`."""
     fields = cluster_id, account, sequence, through_ms, energy_source, samples_root
     return domain.digest(keccak256(_BATCH_WORDS.pack(_BATCH_TYPE, *fields)))
 

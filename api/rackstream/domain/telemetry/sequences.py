@@ -8,7 +8,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 MEMORY_MS: Final = 4 * 3_600_000
-"""A gap is remembered for this long. No reporter waits for a batch that is older."""
+"""How long a gap in the sequence numbers is remembered. No reporter waits longer for a batch."""
 
 _MAX_RUNS: Final = 64
 
@@ -34,7 +34,8 @@ class Run(NamedTuple):
 
 @dataclass(slots=True)
 class Sequences:
-    """The stored numbers above `forgotten`, as ascending runs with gaps between them."""
+    """An agent's stored sequence numbers, as ascending runs. Numbers up to `forgotten` are
+    omitted."""
 
     runs: list[Run] = field(default_factory=list)
     forgotten: int = 0
@@ -52,7 +53,7 @@ class Sequences:
         return max((run.through_ms for run in self.runs), default=0)
 
     def has(self, sequence: int) -> bool | None:
-        """Whether a batch with this number is stored; None if that is forgotten."""
+        """Whether a batch with this number is stored; None if the number is too old to tell."""
         if sequence <= self.forgotten:
             return None
         return any(run.first <= sequence <= run.last for run in self.runs)

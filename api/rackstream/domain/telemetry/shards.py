@@ -34,8 +34,8 @@ class Block(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StoredBatches:
-    """Batches as they are stored: in `blocks`, and `packed` one after the other. They may repeat,
-    and may have samples of other times and GPUs."""
+    """Batches in their two stored forms: compressed `blocks`, and concatenated `packed` batches.
+    They may include duplicates, and samples of other times and GPUs."""
 
     blocks: Sequence[Block] = ()
     packed: bytes = b""
@@ -43,8 +43,8 @@ class StoredBatches:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """Chooses the batches whose samples have one of the concatenated `roots`, and those that
-    arrived before `received_before_ms`. Likewise the proofs of chips, by `proof_ids`."""
+    """Selects batches and proofs. A batch is selected if its sample root is in `roots`, a proof if
+    its id is in `proof_ids`. Both are also selected if they arrived before `received_before_ms`."""
 
     roots: bytes
     received_before_ms: int = 0
@@ -81,7 +81,6 @@ def total(sums: Iterable[Measured]) -> Measured:
 
 
 def split_roots(roots: bytes) -> list[Digest]:
-    """Concatenated roots as a list."""
     return [Digest(roots[at : at + 32]) for at in range(0, len(roots), 32)]
 
 

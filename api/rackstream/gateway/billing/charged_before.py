@@ -26,7 +26,6 @@ class ChargedBefore:
         return self._receipt.id
 
     def response(self, charge_usd6: int | None) -> PaymentResponse:
-        """The payment details of the earlier charge."""
         return PaymentResponse(
             True, self._network, payer=self.payer, amount=self._receipt.charge_usd6
         )

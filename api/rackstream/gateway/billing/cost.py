@@ -1,4 +1,4 @@
-"""The bounds of a request's cost, which its payment has to meet."""
+"""The range of a request's cost, which its payment must cover."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ class Cost(NamedTuple):
         least_usd6: The input and the shortest answer that is worth serving.
         most_usd6: The input and the longest answer.
         offer_usd6: The amount of an x402 offer.
-        accepted_usd6: The least x402 payment that is accepted: offers of the last minutes hold even
-            if the price has risen since.
+        accepted_usd6: The least x402 payment that is accepted: a recent offer stays valid even if
+            the price has risen since.
     """
 
     least_usd6: int

@@ -72,7 +72,6 @@ class Journal:
         self._in_progress.discard(receipt_id)
 
     async def run(self) -> None:
-        """Write entries until cancelled."""
         if self.failure is not None:
             await self._recover()
         clock = asyncio.get_running_loop()

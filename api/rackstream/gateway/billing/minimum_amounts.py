@@ -1,4 +1,4 @@
-"""The amounts from which a collection and an x402 payment are worth their gas."""
+"""The minimum amounts at which a collection or an x402 payment is worth its gas."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _X402_BYTES: Final = 900
 """The size of the two transactions together."""
 
 _COLLECTION_MULTIPLE: Final = 20
-"""A collection is usually worth this many times its gas, which is then at most 5 % of it."""
+"""A routine collection must bring in this many times its gas cost, so gas takes at most 5 %."""
 
 _GAS_TOLERANCE: Final = 2
 """An x402 payment that was offered is accepted until the gas price has doubled."""

@@ -12,7 +12,7 @@ from rackstream.gateway.billing.minimum_amounts import (
 from rackstream.service.transactions.balance import PlannedDay, planned
 
 _MAX_COLLECTIONS: Final = 24
-"""An hour's charges are usually enough to be worth a collection."""
+"""The most collections planned per day. It usually takes an hour's charges to justify one."""
 
 _DAY_SECONDS: Final = 86_400
 

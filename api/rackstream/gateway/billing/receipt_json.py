@@ -20,7 +20,6 @@ def receipt_content(receipt: Receipt) -> bytes:
 
 
 def receipt_of(stored: StoredReceipt) -> Receipt:
-    """Decode the receipt in a database row."""
     return Receipt.from_json(from_json(stored.content))
 
 
@@ -38,9 +37,8 @@ class ReceiptProof:
 
 @dataclass(frozen=True, slots=True)
 class ExternalRefund:
-    """The refund for an externally settled payment: the transaction `paid_in` that settled it, the
-    unused amount, and the transaction that refunded it; None until then.
-    """
+    """The refund of an externally settled payment's unused amount. `paid_in` is the transaction
+    that settled the payment. The refund's transaction is None until the refund is paid."""
 
     paid_in: Digest | None
     unused_usd6: int

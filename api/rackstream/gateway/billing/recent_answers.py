@@ -1,4 +1,4 @@
-"""Answers of the last minutes, for requests that clients send again.
+"""Caches recent answers for requests that clients send again.
 
 A client whose connection breaks does not know whether its request was served. It sends the request
 again with the same key, and gets the answer that it has paid for. While the first request is being
@@ -6,7 +6,8 @@ served, the second one waits.
 
 Answers are kept in memory. If the process ended between a charge and its answer, the receipt shows
 that the request is paid, and `ChargedBefore` serves it again without a charge. Each receipt pays
-for one answer only: one that is too large to keep would otherwise be free from the second time on.
+for one answer only. Otherwise, an answer too large to cache could be requested again and again for
+free.
 """
 
 from __future__ import annotations
@@ -55,8 +56,8 @@ class RecentAnswer:
 
 
 class Claim:
-    """A request's exclusive right to be served under its name. `answer` is set if an earlier
-    request with this name was answered. Always call `release`."""
+    """The exclusive right to serve a request, so that its repeats wait. `answer` is set if the
+    request was answered before. Always call `release`."""
 
     def __init__(
         self, answers: RecentAnswers, name: RequestName, request_hash: Digest, turn: _Turn
@@ -70,9 +71,8 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether a request with this receipt was served by this process, or is being served. An
-        x402 payment has the same receipt under every name.
-        """
+        """Whether this process has served, or is serving, a request with this receipt. The receipt
+        is compared, not the name, because one x402 payment can be sent under several names."""
         return self.name.receipt_id in self._answers.served
 
     def serve(self) -> None:
@@ -158,7 +158,6 @@ class RecentAnswers:
         return claim
 
     def end(self, name: RequestName, turn: _Turn) -> None:
-        """End a request's turn."""
         turn.lock.release()
         self._leave(name, turn)
 

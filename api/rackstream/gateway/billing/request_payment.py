@@ -68,7 +68,8 @@ class RequestPayment(Protocol):
         """
 
     async def prepare(self, work: Work) -> None:
-        """Do the steps that cannot wait until the answer is ready. Raises PaymentRefused."""
+        """Called before the model starts on the answer. A payment that could expire before the
+        answer is ready is settled now. Raises PaymentRefused."""
 
     async def begin(self, work: Work) -> None:
         """Complete whatever must happen before output is sent, such as settling. Can be called

@@ -4,8 +4,8 @@ A request is sent again only if the owner has certainly not served it: it could 
 answered that it is not the owner. If the owner fails later, the client gets 503, or a stream that
 breaks off, as from a single process that is killed.
 
-Unpaid requests go to the owner of LEAD, which also accepts x402 payments. So it knows the price of
-each offer.
+Unpaid requests go to the owner of LEAD, which also accepts x402 payments. That process made each
+offer, so it knows the offered price.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Divides the payers between the processes that serve one account.
 
-All that a payer can spend is in the memory of one process: the owner of its partition. One more
-partition, LEAD, has the x402 payments and the loops that collect. Twice a second, each process:
+Payers are divided into partitions. The process that owns a partition keeps track, in memory, of
+what its payers can spend. One more partition, LEAD, has the x402 payments and the loops that
+collect. Twice a second, each process:
 
 1. Publishes its report and reads those of the others (`reports`).
 2. Evicts a process that has been absent for ABSENT_SECONDS, which frees its partitions. The
@@ -40,16 +41,16 @@ ABSENT_SECONDS: Final = 3.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Membership:
-    """This process's part in its group. `run` is its loop.
+    """Manages this process's partitions. `run` is its loop.
 
     Attributes:
         owned: The partitions that this process serves now.
         requests: The requests in progress, by partition.
         recent: The requests that have arrived here from clients.
 
-    `unfinished` gives the payers for whom work goes on after their requests; None if that is
-    unknown. `remembered` gives those with recent answers. `forget` drops what is cached about
-    payers who are not owned.
+    It takes three callbacks. `unfinished` returns the payers with background work in progress, or
+    None if unknown. `remembered` returns the payers with cached answers. `forget` drops the cached
+    data of payers that this process no longer owns.
     """
 
     url: str
@@ -161,8 +162,8 @@ class Membership:
         payers = self.unfinished()
         if payers is None:
             return []
-        # After a move, a repeated request would be served again for free. Payers can provoke a move
-        # with their load, but they cannot add a process.
+        # Recent answers do not move with a partition, so a repeated request would be served again
+        # for free. Payers can provoke a move with their load, but they cannot add a process.
         if asyncio.get_running_loop().time() > self._joined_at + KEPT_SECONDS:
             payers = {*payers, *self.remembered()}
         idle = self.owned - {LEAD, *map(partition_of, payers)}

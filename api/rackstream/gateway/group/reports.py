@@ -19,9 +19,8 @@ from rackstream.types import Address
 
 @dataclass(eq=False, repr=False)
 class Reports:
-    """This process's report and those of the others. For the collector, it stands in for the
-    accounts of all processes (`Debtors`).
-    """
+    """Publishes this process's report and reads the others'. It also implements `Debtors`, through
+    which the collector sees the payers of all processes."""
 
     store: ProcessStore
     fleet: Fleet
@@ -51,7 +50,6 @@ class Reports:
             self._published = report
 
     def read(self, others: Sequence[Mapping[str, Any]]) -> None:
-        """Take note of the other processes' reports."""
         loads = [report.get("load", {}) for report in others]
         for name, server in self._servers():
             self.slots.share(server, sum(load.get(name, 0) for load in loads), len(others) + 1)
@@ -73,7 +71,7 @@ class Reports:
         return max([self.accounts.max_owed_usd6(now, excluding), *elsewhere])
 
     async def channel(self, payer: Address, key: Address) -> Channel:
-        """Never caches the channel, because another process may charge it."""
+        """Read a channel without caching it, because another process may charge it."""
         channel = await self.accounts.read(payer, key)
         if not channel.payer.channels:
             # The payer's other debts are unknown here, so any withdrawal may leave too little.
@@ -82,9 +80,10 @@ class Reports:
         return channel
 
     def mark_public(self, payer: Address, key: Address) -> None:
-        """Other processes need no notice: they have already marked each stored voucher as used."""
+        """Mark a channel's vouchers as public in this process only. Other processes have already
+        marked each stored voucher as used."""
         self.accounts.mark_public(payer, key)
 
     async def refresh_all(self, payers: Collection[Address]) -> None:
-        """Other processes see the collection on chain."""
+        """Refresh the payers in this process only. Other processes see the collection on chain."""
         await self.accounts.refresh_all(payers)

@@ -38,10 +38,10 @@ class AnswerFormat(Protocol):
 
 
 class CompletionFormat:
-    """The server's own format, with the customer's name of the model and the charged usage.
+    """Passes the server's answer on, with the model's public name and the charged usage.
 
-    The server reports its usage with every event, if it can. The customer gets the usage only on
-    request, in the last event, since clients add up what they get.
+    Servers may report usage with every event. The customer gets it only on request, and only in the
+    last event, because clients add up all usage that they receive.
     """
 
     def __init__(self, model: str, wants_usage: bool) -> None:

@@ -44,7 +44,7 @@ class AnswerLength(NamedTuple):
     def of(
         cls, request: InferenceRequest, default: int | None, context_tokens: int | None
     ) -> AnswerLength:
-        """`default` is the operator's limit. `context_tokens` is the model's context, if known."""
+        """Compute the limits from the operator's `default` and the model's context, if known."""
         fixed = default if request.max_tokens is None else request.max_tokens
         if context_tokens is None:
             longest = UNKNOWN_CONTEXT_TOKENS if fixed is None else fixed
@@ -82,9 +82,9 @@ class AnswerLength(NamedTuple):
     ) -> int | None:
         """The token limit to send to the server; None if the context is the tighter limit.
 
-        Without a limit, servers end plain completions after 16 tokens. `context_tokens` is given
-        for servers that stop at the end of the context, and reject a limit that does not fit beside
-        the prompt.
+        Plain completions always get a limit, because servers otherwise stop after 16 tokens. Pass
+        `context_tokens` only for servers that stop at the end of the context. They reject a limit
+        that does not fit beside the prompt.
         """
         if context_tokens is None:
             return tokens

@@ -114,9 +114,8 @@ def require_dimensions(answer: Mapping[str, Any], dimensions: object) -> None:
 
 
 def covers_first_answer_only(answer: Mapping[str, Any]) -> bool:
-    """Whether the usage of a whole answer with several choices is that of the first one: llama.cpp
-    merges the choices, but not their usage. Only llama.cpp reports `timings`.
-    """
+    """Whether an answer with several choices reports the usage of only its first choice. llama.cpp
+    does that, and is recognised by its field `timings`."""
     return "timings" in answer
 
 
@@ -180,7 +179,7 @@ def request_error(status: int, body: bytes) -> RequestError | None:
 
 
 def context_error(reason: str, details: Mapping[str, Any] | None = None) -> RequestError:
-    """The error for a prompt that does not fit. Anthropic's clients know it by its first words."""
+    """The error for a prompt that is too long. Anthropic's clients recognise its first words."""
     message = f"prompt is too long: {reason}"
     error = {**(details or {}), **openai_error(400, CONTEXT_EXCEEDED, message)}
     return RequestError(400, message, to_json({"error": error}), CONTEXT_EXCEEDED)
@@ -213,7 +212,9 @@ def event_error(event: Mapping[str, Any]) -> int | None:
 
 
 def _message(shape: object) -> tuple[str | None, str | None]:
-    """An error's message and type: within `error`, as its value (TGI), or without it (SGLang).
+    """Extract an error's message and type. Servers put them inside `error`, make the message the
+    value of `error` (TGI), or put them at the top level (SGLang).
+
     FastAPI, which many servers use, has `detail` with a text or a list of invalid fields.
     """
     if not isinstance(shape, Mapping):

@@ -85,7 +85,6 @@ class ClusterMonitor:
         self.clock = clock
 
     async def run(self) -> None:
-        """Read the chain periodically until cancelled."""
         while True:
             with suppress(Unavailable):
                 await self.refresh()

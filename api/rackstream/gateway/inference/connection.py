@@ -11,8 +11,9 @@ from rackstream.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 
 
 class WhileConnected:
-    """Cancels its body when `disconnected` is done, or after MAX_ANSWER_SECONDS. Gives a function
-    that returns whether the time is over. A future is not cancelled at the end; a coroutine is.
+    """Cancels a `with` block when `disconnected` completes, or after MAX_ANSWER_SECONDS. Entering
+    returns a function that tells whether the time is up. On exit, `disconnected` is cancelled if it
+    is a coroutine, but not if it is a future.
 
     Raises:
         ClientDisconnected: The client has closed the connection.

@@ -35,15 +35,15 @@ def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:
 def question_of_directory(
     headers: Mapping[str, str], endpoint: Endpoint, models: Iterable[str]
 ) -> bytes:
-    """The body to use for an empty request: an example. It stays empty if the request has a payment
-    or a key, because nobody should pay for an example."""
+    """Return an example body for an empty request, as directories send. A request with a payment or
+    a key stays empty, because nobody should pay for an example."""
     if any(name in headers for name in _PAYMENTS):
         return b""
     return to_json(example_request(endpoint, next(iter(models), "any")))
 
 
 def bazaar(endpoint: Endpoint, model: str) -> dict[str, Any]:
-    """The extension for the endpoint's offers."""
+    """Build the x402 extension `bazaar`, which describes the endpoint to directories."""
     body = example_request(endpoint, model)
     request = {"type": "http", "method": "POST", "bodyType": "json"}
     fields: dict[str, Any] = {name: {"const": value} for name, value in request.items()}

@@ -265,7 +265,7 @@ class Fleet:
 
 
 def _distance_bps(server: Upstream) -> int:
-    """The surcharge for a server's distance in the ranking. Nobody is charged for it."""
+    """The ranking penalty for a server's distance. It does not affect prices."""
     steps = (server.round_trip_ms or 0) // _DISTANCE_STEP_MS
     return min(steps * _DISTANCE_STEP_BPS, _MAX_DISTANCE_BPS)
 

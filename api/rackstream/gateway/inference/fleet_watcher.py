@@ -20,9 +20,8 @@ _POLL_SECONDS: Final = 1.0
 
 
 class FleetWatcher:
-    """Passes each new content of the file to `adopt`, which may raise ConfigurationError. The
-    gateway then keeps its fleet. `run` is the loop.
-    """
+    """Passes each new version of the fleet file to the callback `adopt`. If `adopt` raises
+    ConfigurationError, the gateway keeps its current fleet."""
 
     def __init__(
         self, path: Path, domain: Eip712Domain, adopt: Callable[[Fleet], Awaitable[None]]

@@ -1,8 +1,8 @@
 """Makes a conversation readable for any model server.
 
-Clients send the whole conversation with each request. If one part of it were rejected, every later
-request would be too. A part is also converted the same way each time, so that the prompt's prefix
-stays in the server's cache.
+Clients send the whole conversation with each request. Unsupported parts are therefore converted,
+because rejecting one would also fail every later request. A part is converted the same way each
+time, so that the prompt's prefix stays in the server's cache.
 """
 
 from __future__ import annotations
@@ -21,9 +21,8 @@ Fields = dict[str, Any]
 
 
 def parse_body(body: bytes) -> object:
-    """A request's JSON. Half of a surrogate pair becomes `?`: JavaScript clients leave one where
-    they shorten a tool's result. Raises Malformed.
-    """
+    """Parse a request's JSON. A lone surrogate becomes `?`, because JavaScript clients produce them
+    when they shorten a tool's result. Raises Malformed."""
     try:
         return parse_json(body, "body")
     except Malformed:
@@ -40,9 +39,8 @@ def note(kind: str) -> str:
 
 
 def text_of(content: object, place: str, *, is_question: bool = False) -> str:
-    """The text of a string or a list of parts. Images and files have no price, so they become
-    notes. In the user's newest question they raise Malformed: the answer would be worthless.
-    """
+    """Extract the text of a string or a list of parts. Images and files have no price, so a note
+    replaces them. In the newest question they raise Malformed, as the answer depends on them."""
     if isinstance(content, str):
         return content
     if not isinstance(content, list) or not all(isinstance(part, dict) for part in content):

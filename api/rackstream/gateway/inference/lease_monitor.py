@@ -40,7 +40,6 @@ class LeaseMonitor:
         """Clusters that are leased in part, and have a server whose GPUs are unknown."""
 
     async def run(self, clock: Clock) -> None:
-        """Read the chain periodically until cancelled."""
         while True:
             await asyncio.sleep(self._registry.client.pace(_POLL_SECONDS, 30))
             try:

@@ -5,9 +5,9 @@ Without a tokenizer, each token has at least one byte of text, and a chat templa
 upstream's template. The operator can declare a larger template, and tool calls have room for their
 markup. The customer does not pay for reported tokens above the bound.
 
-What the upstream has not reported, because a stream ended early or it does not report it at all, is
-counted with the tokenizer. Without one it is estimated, below what any tokenizer would count. The
-upstream itself may have counted a long prompt before.
+The upstream may report no usage, for example if a stream ends early. The tokens are then counted
+with the tokenizer, or else estimated lower than any tokenizer would count. For a long prompt, an
+earlier count by the upstream may be available instead.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class _Choice:
                 self.counted += self.count(text)
 
     def textless(self, has_tools: bool) -> int:
-        """An upper bound on the tokens that the model wrote besides text, without a tokenizer."""
+        """Without a tokenizer, an upper bound on the output tokens that produced no text."""
         # A call that the token limit cuts before its name is not reported.
         calls = self.calls + (has_tools and self.finish_reason == "length")
         end = self.finish_reason == "stop" and self.bytes > 0

@@ -1,5 +1,5 @@
-"""Learns from model servers what `features.payments.model_servers` describes, and has them count a
-request's tokens. OpenAI's protocol cannot count, so each server has its own way:
+"""Asks model servers about their models (see `features.payments.model_servers`), and for a
+request's token count. OpenAI's protocol cannot count, so each server has its own way:
 
 | server | tokens of a request |
 |---|---|
@@ -73,7 +73,6 @@ class ModelInfo:
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
     async def run(self) -> None:
-        """Query all servers periodically until cancelled."""
         while True:
             self._fleet_changed.clear()
             models, statements = self._fleet.models, self._fleet.statements

@@ -1,6 +1,6 @@
 """Requests to Ollama's own API.
 
-Ollama's OpenAI endpoints drop what does not fit into the context, without a word. Only its own API
+Ollama's OpenAI endpoints silently cut a prompt that does not fit into the context. Only its own API
 can be told to refuse such a prompt (`truncate`). It has no tokenizer endpoint either, so a prompt
 is counted by an answer of one token. Ollama caches the prompt, and does not process it again for
 the real answer.

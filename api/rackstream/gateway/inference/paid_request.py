@@ -111,15 +111,15 @@ class PaidInference:
     async def count_input(
         self, request: InferenceRequest, choices: list[Choice]
     ) -> InferenceRequest:
-        """The request with its servers' template size, and with its exact number of input tokens if
-        that matters and a server can count them. Otherwise each byte is held as a token.
+        """Add the servers' template size to the request, and its exact input tokens if they matter
+        and a server can count them. Without that count, the payment must cover one token per byte.
 
-        Raises UpstreamAnswered if a chat fits no server. So it does not wait in the queue first.
+        Raises UpstreamAnswered if a chat is too long for every server, so that it is never queued.
         """
         if template_tokens := max(choice.served.template_tokens for choice in choices):
             request = replace(request, template_tokens=template_tokens)
         context_tokens = self.model_info.context_tokens(choices[0].served)
-        # A limit that may not fit beside the prompt is lowered by the exact count.
+        # If `max_tokens` may not fit beside the prompt, the exact count is needed to lower it.
         may_overflow = (
             context_tokens is not None
             and request.max_input + (request.max_tokens or 0) > context_tokens

@@ -46,7 +46,7 @@ _TEXT_PARTS: Final = frozenset({"text", "refusal"})
 
 
 class Endpoint(StrEnum):
-    """The paid endpoints, by their path. The upstream needs all but `RESPONSES` and `MESSAGES`."""
+    """The paid endpoints, by path. `RESPONSES` and `MESSAGES` go upstream as chat completions."""
 
     CHAT = "/v1/chat/completions"
     RESPONSES = "/v1/responses"
@@ -109,15 +109,12 @@ _RENDERER_ARGUMENTS: Final = frozenset(
         "add_generation_prompt", "continue_final_message", "return_assistant_tokens_mask",
     }
 )  # fmt: skip
-"""The arguments of the function that renders a chat template, as opposed to its variables. On some
-servers `chat_template_kwargs` can replace them: with messages that were not counted, or another
-template.
-"""
+"""Arguments of the chat template's renderer, which `chat_template_kwargs` must not set. On some
+servers it could otherwise pass uncounted messages, or another template."""
 
 _SPECIAL_TOKENS: Final = ("_token", "_tokens")
-"""Endings of other names that `chat_template_kwargs` must not replace. Templates repeat `eos_token`
-after each message, so a long text in its place would be counted once and read often.
-"""
+"""Suffixes of further names that `chat_template_kwargs` must not set. Templates repeat `eos_token`
+after each message, so a long text in its place would be billed once but read many times."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,8 +32,8 @@ _MAX_WAITING_BYTES: Final = 256 * 1024
 class StreamedAnswer:
     """A streamed answer. `receipt` has the usage recorded so far. Always call `close`.
 
-    `count_input` has the server count the prompt, if the customer leaves before the server has
-    reported it. `free_slot` is called last.
+    If the customer leaves before the server has reported the input tokens, the callback
+    `count_input` asks the server for them. The callback `free_slot` runs last.
     """
 
     def __init__(
@@ -106,9 +106,9 @@ class StreamedAnswer:
             reading.cancel()
 
     def _take(self) -> tuple[bytes, BaseException | None]:
-        """Meter the events that have arrived. Return them as the client gets them, up to an error.
+        """Meter the events that have arrived, up to an error, and format them for the client.
 
-        They are metered only now, because what is not sent is not charged.
+        Events are metered only just before sending, so that unsent output is never charged.
         """
         waiting, self._waiting, self._waiting_bytes = self._waiting, [], 0
         self._taken.set()
@@ -121,7 +121,6 @@ class StreamedAnswer:
         return bytes(piece), None
 
     def _event(self, data: bytes) -> bytes:
-        """An event as the client gets it."""
         event = parse_answer(data)
         self._answer.require_no_error(event, data)
         self._meter.take_event(event)

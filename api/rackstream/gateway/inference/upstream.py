@@ -72,7 +72,7 @@ class UpstreamAnswered(RackstreamError):
 
 
 class _Refused(UpstreamUnavailable):
-    """The server answered with an error. `suspected` is set if the request may be its cause."""
+    """The server answered with an error. `suspected` is set if the request may have caused it."""
 
     def __init__(self, status: int, body: bytes) -> None:
         super().__init__(f"the model's server reported an error ({status})")
@@ -84,8 +84,8 @@ class _Refused(UpstreamUnavailable):
 class Upstream:
     """One server and its current state. `slots` is how many requests it processes at a time.
     `gpu_ids` are the GPUs that it uses; empty if they are unknown. `active_at` is when it last
-    sent output, by the event loop's clock. `round_trip_ms` is its quickest answer to a question
-    that needs no inference, and so measures its distance.
+    sent output, by the event loop's clock. `round_trip_ms` is its best response time without
+    inference, a measure of its distance.
     """
 
     url: str

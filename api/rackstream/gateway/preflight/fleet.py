@@ -207,8 +207,8 @@ async def _server(
 
 
 async def _has(ask: Ask, names: Sequence[str], model: str) -> bool:
-    """Whether a server has the model. Ollama adds a tag to names, llama.cpp accepts any name, and
-    some servers have no list."""
+    """Whether a server has the model. A plain lookup is not enough: Ollama adds a tag to names,
+    llama.cpp accepts any name, and some servers list no models."""
     if model in names or f"{model}:latest" in names:
         return True
     with suppress(UpstreamUnavailable):

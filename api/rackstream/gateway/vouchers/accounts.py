@@ -202,7 +202,6 @@ class Accounts:
         await asyncio.gather(*(self.refresh(payer) for payer in payers))
 
     async def run(self, poll_seconds: float) -> None:
-        """Follow the chain until cancelled."""
         while True:
             with suppress(Unavailable):
                 try:
@@ -225,8 +224,8 @@ class Accounts:
         self._last_read_at = asyncio.get_running_loop().time()
 
     async def _follow_until(self, block: Block) -> None:
-        """A node that lags may omit the newest events. So the last blocks are read again each time,
-        and the events that have appeared or vanished since count."""
+        """Process the events up to `block`. A lagging node may omit the newest events, so the last
+        blocks are read again each time, and events that appeared or vanished are processed too."""
         anchor, lag = self._anchor, await self.client.lag_blocks()
         concerned, events = None, {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:

@@ -8,8 +8,8 @@
    later batch.
 3. If the contract rejects the whole batch, and none of its transactions can be mined any more, the
    batch is given up. Its receipts go into the next batch, which is half as large.
-4. A batch is formed at a fixed interval if it is worth its gas, or if charges have waited for long
-   or may soon not be collectable; and immediately when a payer owes half of its credit.
+4. A batch is formed at a fixed interval if it is worth its gas, or if its charges are old or may
+   soon be uncollectable. It is formed at once when a payer owes half of its credit.
 
 After a crash, the process continues with the stored batch. Sending a batch twice collects nothing
 twice: vouchers are cumulative, and their parts name what was collected before them.
@@ -120,7 +120,7 @@ class Collector:
 
     Every `interval_seconds`, collect what can be collected, if it is worth its gas. The
     interval begins when a batch is formed, so charges that come while it is in progress do not
-    wait longer. After `longest_wait_seconds` a charge is collected for what the gas costs.
+    wait longer. After `longest_wait_seconds` a charge is collected even if it only covers the gas.
     """
 
     client: ChainClient
@@ -152,7 +152,6 @@ class Collector:
         self._unpayable: set[tuple[Address, Address]] = set()
 
     async def run(self) -> None:
-        """Collect until cancelled."""
         while True:
             try:
                 if await self.step():
@@ -365,8 +364,11 @@ class Collector:
         return found
 
     async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill | None:
-        """Return the channel's uncollected charges, capped by its voucher and its funds. None if
-        some were collected by a batch that the database has lost, and are now written off."""
+        """Build a channel's bill: its uncollected charges, capped by its voucher and its funds.
+
+        If a batch that the database has lost collected some of them, write those off and return
+        None.
+        """
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6
         first = dues[0]
@@ -387,9 +389,8 @@ class Collector:
         self._retry_at[channel] = now + _RETRY_SECONDS
 
     async def _root(self, leaves: Sequence[Digest]) -> Digest | None:
-        """The Merkle root of the receipts. If only remainders are due, they have no new receipts,
-        and the last batch's root is used.
-        """
+        """The Merkle root of the batch's receipts. A batch that only collects the rest of earlier
+        charges has no receipts, and repeats the last batch's root."""
         if leaves:
             return merkle_root(leaves)
         last = await self.store.last()
@@ -470,9 +471,8 @@ def collected_amounts(
 def without_collisions(
     channels: Iterable[tuple[Address, Address]],
 ) -> list[tuple[Address, Address]]:
-    """Keep only the first of the channels that VouchersCollected cannot distinguish. A payer can
-    search for such keys; the other channels wait for a later batch.
-    """
+    """Keep only one of the channels that look alike in VouchersCollected. The others wait for a
+    later batch. Such collisions can occur, because a payer can search for matching keys."""
     first: dict[int, tuple[Address, Address]] = {}
     for payer, key in channels:
         first.setdefault(_event_id(payer, key), (payer, key))

@@ -88,7 +88,7 @@ class Payer:
         return min(balance - self.leaving_usd6(now), self.credit_usd6) - self.uncovered_usd6(now)
 
     def leaving_usd6(self, now: int) -> int:
-        """The amount of the payer's withdrawal request. A request lapses without an event."""
+        """The amount that the payer has asked to withdraw; 0 after the request has lapsed."""
         return 0 if now >= self.withdrawable_at + WITHDRAWAL_WINDOW_SECONDS else self.requested_usd6
 
     def unspent_usd6(self) -> int:
@@ -270,7 +270,8 @@ class Channel:
             until = min(until, self.expires_at - 1)
         until = max(until, self.locked_until)
         if until == self.expires_at:
-            # The present lock ends with the key, so only a smaller cover avoids that.
+            # The lock already expires with the key. Keep the cover below the key's limit, so that
+            # the key does not look revoked.
             cover_usd6 = max(total, min(cover_usd6, self.limit_usd6 - 1))
         raise LockNeeded(max_usd6, total, cover_usd6, until, self.needed_usd6(max_usd6))
 

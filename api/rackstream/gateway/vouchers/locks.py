@@ -97,7 +97,6 @@ class ChannelLocks:
             ) from None
 
     async def run(self) -> None:
-        """Send locks until cancelled."""
         while True:
             if not self._queue:
                 self._wake.clear()

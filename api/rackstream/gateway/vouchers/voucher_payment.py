@@ -93,7 +93,7 @@ class VoucherPayment:
         """Do nothing: the session key and the lock outlast every answer."""
 
     async def begin(self, work: Work) -> None:
-        """A channel payment needs no settlement."""
+        """Do nothing: a channel payment needs no settlement."""
         self._work = work
 
     async def record(self, receipt: Receipt, *, is_open: bool, is_cut_off: bool = False) -> None:

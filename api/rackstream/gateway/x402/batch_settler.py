@@ -7,8 +7,8 @@
    that waits for one of its payments continues as soon as the settler's event includes it.
 3. Once the batch has enough confirmations, the outcome of each payment is recorded from these
    events. Only then is its usage reported.
-4. If the settler skipped a payment, then somebody else has settled it, which is as good, or it was
-   cancelled or failed. A payment also fails when it expires.
+4. If the settler skipped a payment, it was cancelled, it failed, or somebody else settled it. In
+   the last case it counts as paid. A payment also fails when it expires.
 
 After a crash, the process continues with the stored batch. Sending a batch twice settles nothing
 twice: the stablecoin accepts an authorisation once.
@@ -143,8 +143,8 @@ class BatchSettler:
         return Digest(sent[-1].hash) if sent else None
 
     async def run(self, poll_seconds: float = _POLL_SECONDS) -> None:
-        """Settle payments until cancelled. `poll_seconds` can shorten the pauses that requests wait
-        for: while payments are gathered, and while their batch is not mined."""
+        """Settle payments until cancelled. `poll_seconds` can shorten the two pauses that delay
+        requests: while payments are gathered, and while their batch waits to be mined."""
         short_pause = min(poll_seconds, _POLL_SECONDS)
         while True:
             try:
@@ -362,9 +362,8 @@ class BatchSettler:
         self._notify()
 
     async def _find_outcome(self, payment: AcceptedPayment, confirmed: Block) -> _Outcome | None:
-        """The outcome of a payment that no transaction of this gateway settled; None while it still
-        can be.
-        """
+        """The outcome of a payment that this gateway has not settled; None if it can still be
+        settled."""
         authorization = payment.authorization
         if not await self.stablecoin.is_used(
             authorization.payer, authorization.nonce, block=confirmed.number

@@ -67,7 +67,6 @@ class RefundSender:
         self._waiting_for: str | None = None
 
     async def run(self) -> None:
-        """Send refunds until cancelled."""
         while True:
             try:
                 pause = _IDLE_SECONDS if await self.step() else self.client.pace(_POLL_SECONDS)

@@ -1,8 +1,8 @@
 """Pays for a request with one authorisation of x402's scheme `exact`.
 
 1. It is settled before its usage is known: before the first byte of a stream, or when a whole
-   answer is ready; even earlier if it could expire until then. Nothing is sent before the transfer
-   is in a block. Confirmations matter only for the records.
+   answer is ready. It is settled earlier if it could expire before then. Nothing is sent before the
+   transfer is in a block. Confirmations matter only for the records.
 2. What the request has cost so far is recorded before each part is sent.
 3. On `release`, the usage is recorded as the receipt has it. The rest becomes the payer's balance:
    all of it if nothing was sent, even if the settlement comes late.
@@ -67,7 +67,7 @@ class X402Payment:
         return self._payment.authorization.value
 
     def receipt_id(self) -> bytes:
-        """A payment has exactly one receipt, so the id follows from the payment."""
+        """Derive the receipt's id from the payment, since each payment has exactly one receipt."""
         return self._payment.authorization.receipt_id
 
     def response(self, charge_usd6: int | None) -> PaymentResponse:

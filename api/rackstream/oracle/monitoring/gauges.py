@@ -20,10 +20,7 @@ _PAUSE_SECONDS: Final = 15.0
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Gauges:
-    """Keeps the gauges of `Metrics` up to date. `run` is its loop.
-
-    `account`: pays for gas.
-    """
+    """Keeps the gauges of `Metrics` up to date. `account` is the account that pays for gas."""
 
     account: Address
     watch: ChainWatch
@@ -32,7 +29,6 @@ class Gauges:
     metrics: Metrics
 
     async def run(self) -> None:
-        """Refresh until cancelled."""
         while True:
             # Other components report what is unavailable; refresh the other gauges anyway.
             for refresh in (self._refresh_clusters, self._refresh_account):

@@ -14,7 +14,7 @@ reject the agents' samples as being in the future.
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """`failures` maps each failed check to the problem that prevents the reporter from working."""
+    """A reporter's readiness. `failures` maps each failed check to its problem."""
 
     failures: Mapping[str, str]
     is_registered: bool = False

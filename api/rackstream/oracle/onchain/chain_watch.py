@@ -90,7 +90,6 @@ class ChainWatch:
             return snapshot
 
     async def run(self, poll_seconds: float) -> None:
-        """Refresh until cancelled."""
         while True:
             # `failure` keeps the error; the client has already waited between its attempts.
             with suppress(Unavailable):

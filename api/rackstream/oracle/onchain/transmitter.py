@@ -58,12 +58,12 @@ class Transmitter:
             self._wake.set()
 
     async def enqueue(self, report: AgreedReport) -> None:
-        """Queue a stored report. If it was settled before, a reorganisation has removed it."""
+        """Queue a stored report for sending, also if a reorganisation removed it after it
+        settled."""
         await self.store.reopen(report.reporter_set_id, report.root)
         self._wake.set()
 
     async def run(self, poll_seconds: float) -> None:
-        """Send until cancelled."""
         while True:
             self._wake.clear()
             pause = 0.0
@@ -99,7 +99,8 @@ class Transmitter:
         self._is_idle = not unsettled and call is None
 
     async def has_forgotten(self, first_block: int) -> bool:
-        """Whether the chain has a report of this account whose transaction the database lacks."""
+        """Whether the database has lost data: it lacks a report transaction sent by this
+        account."""
         account = self.sender.account.address
         nonce = await self.watch.client.nonce_of(account)
         if not nonce or await self.store.signed_with(account, nonce - 1):

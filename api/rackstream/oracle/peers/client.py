@@ -96,7 +96,7 @@ class Peer:
     async def batch_roots(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, root: Digest
     ) -> bytes:
-        """The samples' roots of the batches behind a shard's root, concatenated."""
+        """The sample roots of the batches from which a shard's root was computed, concatenated."""
         roots = await self._get(f"{_shard_path(cluster_id, epoch, shard)}/roots/{to_hex(root)}")
         if len(roots) % 32:
             raise Malformed("answer", roots, "roots of 32 bytes each")
@@ -119,7 +119,8 @@ class Peer:
     async def shard_batches(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, roots: Sequence[Digest]
     ) -> list[bytes]:
-        """Some or all of a shard's batches with these samples' roots; at most MAX_BATCHES_ASKED."""
+        """Download a shard's batches by sample root, at most MAX_BATCHES_ASKED. Some may be
+        missing."""
         path = f"{_shard_path(cluster_id, epoch, shard)}/batches"
         return _lines(await self._get(path, limit=MAX_LINES_BYTES, body=b"".join(roots)))
 

@@ -68,7 +68,7 @@ class Runner(Protocol):
 
 
 class Need(NamedTuple):
-    """Whether a cluster must send proofs for an hour, and the time over which to spread them."""
+    """Whether a cluster must send proofs for an hour, and over how long its agents spread them."""
 
     is_needed: bool
     spread_ms: int

@@ -80,7 +80,6 @@ class Archivist:
         self._written_manifests: dict[ClusterId, bytes] = {}
 
     async def run(self, poll_seconds: float) -> None:
-        """Work until cancelled."""
         while True:
             if self.archive is not None or self.retention_days is not None:
                 await self.run_once()

@@ -115,7 +115,8 @@ class LeaseStatements:
                     break
 
     async def _book(self) -> tuple[LeaseBook, Epoch]:
-        """The newest book and its hour. Leases and placements of earlier hours no longer change."""
+        """Return the current book of leases, and its hour. Data of earlier hours no longer
+        changes."""
         async with self._reading:
             block = self.watch.snapshot.block
             book = await self.watch.once_per_block("leases", lambda: self.reader.book(block.number))

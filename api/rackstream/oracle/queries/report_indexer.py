@@ -96,7 +96,6 @@ class ReportIndexer:
         self._wake.set()
 
     async def run(self) -> None:
-        """Index until cancelled."""
         while True:
             self._wake.clear()
             try:

@@ -258,5 +258,4 @@ def _part(proposal: Proposal, cluster_id: ClusterId) -> ClusterProposal | None:
 
 
 def hexes(digests: Sequence[Digest]) -> list[str]:
-    """Encode digests as hex strings for JSON."""
     return [to_hex(digest) for digest in digests]

@@ -42,7 +42,8 @@ MAX_SAMPLES: Final = 500_000
 """Samples that one request may cover: a few seconds of computation."""
 
 MAX_GPUS_FROM_SAMPLES: Final = 50_000
-"""A larger cluster produces more than MAX_SAMPLES in ten minutes."""
+"""The largest cluster that is computed from samples. More GPUs exceed MAX_SAMPLES in ten
+minutes."""
 
 MAX_GPU_POINTS: Final = 1_000_000
 """The maximum GPUs × points in one request, which also limits the computation."""
@@ -191,7 +192,7 @@ class TimeSeries:
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """Some or all of an epoch. It has either the stored sums of its `periods`, or `gpus`."""
+    """An epoch or part of one. It has stored sums (`periods`), or GPUs to measure (`gpus`)."""
 
     from_ms: int
     until_ms: int

@@ -82,7 +82,6 @@ class EquivocationDetector:
         self._stored: deque[SignedReport] = deque(maxlen=_MAX_REMEMBERED)
 
     async def run(self) -> None:
-        """Compare with the peers until cancelled."""
         while True:
             self._wake.clear()
             try:

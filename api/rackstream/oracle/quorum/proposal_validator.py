@@ -104,7 +104,8 @@ class ProposalValidator:
         return signature
 
     async def _snapshot_for(self, proposal: Proposal) -> ChainSnapshot:
-        """The newest state; read again if the known one would lead to a refusal."""
+        """Return the chain's state. If the cached state would refuse the proposal, read it
+        again."""
         snapshot = self.watch.current()
         if (
             snapshot.reporter_set_id != proposal.reporter_set_id

@@ -107,7 +107,6 @@ class Proposer:
         self._wake.set()
 
     async def run(self, poll_seconds: float) -> None:
-        """Propose until cancelled."""
         while True:
             self._wake.clear()
             has_failed = False
@@ -174,7 +173,8 @@ class Proposer:
     async def _is_closed(
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> bool:
-        """Whether the epoch is closed. If only gaps prevent that, asks the peers, once a round."""
+        """Whether the epoch is closed. If only missing batches keep it open, ask the peers for
+        them, once per round."""
         batches = self.epoch_batches
         if await batches.are_closed(clusters, epoch):
             return True

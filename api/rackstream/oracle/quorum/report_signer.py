@@ -24,10 +24,10 @@ class ReportSigner:
     """Signs at most one report for each cluster, epoch and round.
 
     1. The report is stored as promised before the signer is called, and its epoch accepts no more
-       samples. A remote signer may have signed the report although its answer was lost.
+       samples. This comes first because a remote signer may sign even if its answer is lost.
     2. The signature is stored before it is returned.
 
-    A database from a backup does not have all promises: see `abstain`.
+    A database restored from a backup may lack promises; `abstain` handles that case.
 
     In a later round this reporter may sign a different report: otherwise a proposer that crashed
     would block the epoch forever. The chain counts the report that is posted first.
@@ -46,11 +46,12 @@ class ReportSigner:
         self._forgotten_at = self._abstains_until = 0
 
     def abstain(self, forgotten_at: int, reporters: int) -> None:
-        """Sign no new report for the hours before this Unix second: it may have signed one already.
+        """Stop signing for the hours before `forgotten_at`, because the database may have lost
+        signatures for them.
 
-        The other reporters get an hour to post those reports. If they need this reporter, or the
-        hour passes, it signs in a round that no earlier signature can have. It first waits two
-        rounds, so that any report it has already sent is mined.
+        The other reporters get an hour to post those reports, or two rounds if they need this
+        reporter for a quorum. By then any report that it has already sent is mined. It then signs
+        again, but only in later rounds, for which it cannot have signed before.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at

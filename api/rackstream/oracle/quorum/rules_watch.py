@@ -40,7 +40,6 @@ class RulesWatch:
         self._known: dict[Address, RuleDifference | None] = {}
 
     async def run(self) -> None:
-        """Compare until cancelled."""
         while True:
             with suppress(Unavailable):
                 await self.compare()

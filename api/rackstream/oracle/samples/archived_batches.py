@@ -25,8 +25,11 @@ _PARALLEL_FILES: Final = 4
 
 
 class ArchivedBatches(BatchStore):
-    """Rows are read before the list of files, so a batch that moves meanwhile is found twice and
-    never missed. Reading raises ArchiveUnavailable, or NotFound for a time past the retention."""
+    """Reads batches from the database and the archive. The database is read first, so a batch that
+    is archived meanwhile is found twice rather than missed.
+
+    Methods raise ArchiveUnavailable, or NotFound for a time past the retention.
+    """
 
     def __init__(
         self,

@@ -71,9 +71,9 @@ class ChainChecks:
         return len(own), len(roster)
 
     async def _check_agent(self, batch: PackedBatch) -> tuple[int, int]:
-        """Accept a batch without samples only from an agent with registered GPUs, now or in the
-        batch's hour. An agent that sampled before its registration sends the empty batches later.
-        """
+        """Check that the agent of an empty batch has registered GPUs, now or in the batch's hour.
+        Both count, because an agent that ran before its registration sends its empty batches
+        later."""
         for epoch in (epoch_at_ms(self._clock.now_ms()), epoch_at_ms(batch.through_ms)):
             roster = await self._roster(batch.cluster_id, epoch)
             if own := roster.gpu_ids(batch.account):

@@ -46,12 +46,12 @@ class Evidence(Protocol):
     ) -> ClusterReport:
         """Compute a cluster's report from the batches that `part` names, downloading missing ones.
 
-        Unless the report `is_final`, it must not omit batches that arrived here in time. Raises
+        Unless `is_final` is set, `part` must include every batch that arrived here in time. Raises
         ProposalRefused or NotFound.
         """
 
     async def batch_ids(self, epoch: Epoch, part: ClusterProposal) -> Sequence[Digest] | None:
-        """The ids of a cluster's batches in a proposal; None if the batches are folded."""
+        """The ids of a cluster's batches in a proposal; None if they were merged into blocks."""
 
     async def samples(self, epoch: Epoch, part: ClusterProposal, gpu_id: GpuId) -> GpuSamples:
         """A GPU's samples with their proofs. Raises NotFound if this reporter lacks them."""

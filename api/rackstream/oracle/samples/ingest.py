@@ -6,7 +6,7 @@ A batch from an agent is validated in this order:
 2. The agent that it names signed it.
 3. If the same batch is already stored, the answer is the same as before. A different batch with the
    same sequence number is rejected.
-4. No sample and not `throughMs` is more than 60 s ahead of the clock.
+4. Its samples and `throughMs` are at most 60 s ahead of the clock.
 5. Its last sample is in an open epoch: one that is not on chain, that this reporter has not signed,
    and that the agent has not declared complete. Samples from before the cluster's first epoch are
    not needed.
@@ -19,10 +19,10 @@ checked, so two different batches with one sequence number can both be stored. A
 compute with the same samples; if two samples contradict each other, their content decides which one
 counts.
 
-For a large request, `workers` do 1 and 2: in processes, once clusters with many GPUs have sent
-batches. The batches that arrive during one commit form the next. All state is in the database, so
-several processes can accept batches. If too many batches wait, or too many of one agent, further
-ones are answered with Overloaded, and their agents send them again.
+For a large request, `workers` run checks 1 and 2. They use separate processes once a large cluster
+has sent batches. Batches that arrive during a commit go into the next commit. All state is in the
+database, so several processes can accept batches. If too many batches wait, or too many of one
+agent, further ones are answered with Overloaded, and their agents send them again.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ Outcome = Accepted | RackstreamError
 
 @dataclass(slots=True)
 class _Entry:
-    """A verified batch on its way through a commit. `too_early` and `unregistered` are the errors
-    of checks 4 and 6, which count only if the earlier checks pass."""
+    """A verified batch that waits to be committed. `too_early` and `unregistered` hold the errors
+    of checks 4 and 6, which are reported only if the earlier checks pass."""
 
     batch: PackedBatch
     key: AgentKey
@@ -130,7 +130,7 @@ class Ingest:
         self._listeners.append(listener)
 
     async def close(self, clusters: Collection[ClusterId], epoch: Epoch) -> None:
-        """Accept no more samples up to `epoch`: this reporter signs the clusters' report."""
+        """Stop accepting samples up to `epoch`, because this reporter is signing that report."""
         await self.store.close(clusters, epoch)
 
     async def submit(self, bodies: Sequence[bytes]) -> list[Outcome]:

@@ -42,7 +42,7 @@ _MAX_KEPT: Final = 256
 _PARALLEL_DOWNLOADS: Final = 8
 
 _Key = tuple[ClusterId, Epoch, frozenset[Digest], int]
-"""The cache key includes the GPU count, because a manifest that was given up can still arrive."""
+"""The cache key includes the GPU count, because a manifest that was treated as lost may arrive."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,7 +42,6 @@ class ManifestExchange:
         self._logged: set[tuple[ClusterId, Digest]] = set()
 
     async def run(self) -> None:
-        """Request missing manifests until cancelled."""
         while True:
             with suppress(Unavailable):
                 await self.run_once()

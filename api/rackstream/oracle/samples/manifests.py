@@ -3,9 +3,10 @@
 Anybody can submit one. It is accepted if its Merkle root is the cluster's `gpuSetRoot` on chain.
 A large one comes in pages or as a difference (`domain/telemetry/manifest_pages.py`).
 
-Hours are reported in order, so one lost manifest would end a cluster's reports for good. After a
-week, its hours count as hours without GPUs. No sample is lost, because no batch is accepted
-without the manifest. A reporter that has it refuses such figures.
+Hours are reported in order, so one lost manifest would end a cluster's reports for good. So after a
+week, the hours of a missing manifest are reported as hours without GPUs. No sample is lost, because
+no batch is accepted without the manifest. A reporter that does have the manifest refuses to sign
+such a report.
 """
 
 from __future__ import annotations
@@ -155,8 +156,10 @@ class Manifests:
         return False
 
     async def require(self, cluster_id: ClusterId, epoch: Epoch, peers: Sequence[Peer]) -> None:
-        """Get the manifest of an hour that is to be reported, or give it up if it is overdue.
-        Raises GpuSetUnknown if the hour has to wait."""
+        """Get the manifest for an hour that is to be reported. If it is overdue, treat it as lost.
+
+        Raises GpuSetUnknown if the hour must wait for its manifest.
+        """
         try:
             await self.roster(cluster_id, epoch)
         except GpuSetUnknown as unknown:
@@ -172,7 +175,7 @@ class Manifests:
         return self._clock.now() >= epoch_end(epoch) + LOST_AFTER_SECONDS
 
     async def _measured_root(self, cluster_id: ClusterId, epoch: Epoch) -> Digest:
-        """Return `root_at`, or the root of no GPUs if the manifest was given up."""
+        """Return `root_at`, or the root of an empty GPU set if the manifest is treated as lost."""
         root = await self.root_at(cluster_id, epoch)
         is_lost = self._clock.now() < self._lost_until.get((cluster_id, root), 0)
         return ZERO_DIGEST if is_lost and self._is_overdue(epoch) else root

@@ -77,7 +77,6 @@ class Preparation:
                     self._closed[cluster_id] = epoch
 
     async def fold(self) -> None:
-        """Fold batches until cancelled."""
         while True:
             await asyncio.sleep(_FOLD_SECONDS)
             await self.fold_once()

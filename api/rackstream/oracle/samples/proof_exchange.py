@@ -19,7 +19,7 @@ from rackstream.types import ClusterId, Digest, Epoch
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ProofExchange:
-    """Proofs from peers are verified like those from agents."""
+    """Downloads proofs from peers, and verifies them like proofs from agents."""
 
     intake: ProofIntake
     store: ProofStore

@@ -49,8 +49,8 @@ class ShardSums(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """A cluster's epoch. `own`: the results from all stored batches, with the counts of samples
-    that they were computed from."""
+    """Working state of one cluster's epoch. `own` caches each shard's result from all stored
+    batches, together with the counts of samples and proofs that show whether it is outdated."""
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -137,8 +137,8 @@ class ShardCloser:
     async def samples(
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, selection: Selection
     ) -> list[Sample]:
-        """The samples of the selected batches that have GPUs of this agent's node, without those
-        of unproven GPUs."""
+        """The samples of the selected batches that cover this agent's GPUs, except unproven
+        GPUs."""
         hour = await self._hour(cluster_id, epoch)
         async with self._serving:
             (stored,) = await self._load(hour, [agent[0]])
@@ -205,7 +205,7 @@ class ShardCloser:
         key = (cluster_id, epoch)
         gpus = await self.manifests.roster(cluster_id, epoch)
         hour = self._hours.get(key)
-        # A manifest that was given up can still arrive.
+        # A manifest that was treated as lost can still arrive.
         if hour is None or len(hour.gpus) != len(gpus):
             hour = self._hours[key] = _Hour(cluster_id, epoch, gpus)
         self._hours.move_to_end(key)

@@ -117,7 +117,7 @@ class ShardedEvidence:
         clusters = [part.cluster_id for part in proposal.clusters]
         for cluster_id, agents in (await self.epoch_batches.undeclared(clusters, epoch)).items():
             for peer in peers:
-                # The validator then refuses with `not-closed`.
+                # If no peer answers, the validator refuses the proposal with `not-closed`.
                 with suppress(Unavailable):
                     for shard in sorted({agent[0] for agent in agents}):
                         bodies = await peer.declarations(cluster_id, epoch, shard)

@@ -41,7 +41,8 @@ class Workers:
     async def run_on_arrays(
         self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
     ) -> _Result:
-        """Call a pure function that has no loop over samples in Python."""
+        """Run a pure function in a thread. It must work on arrays, not loop over samples in
+        Python."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def run(

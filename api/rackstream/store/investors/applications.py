@@ -17,15 +17,14 @@ from rackstream.types import Address
 Kind = Literal["admission", "loan-wallet", "dollars"]
 
 State = Literal["pending", "approved", "done", "rejected", "failed"]
-"""An approved application is done once its transaction is final, or fails if that cannot happen."""
+"""An application's state. An approved one becomes `done` once its transaction is final, or `failed`
+if that cannot happen."""
 
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """An application that `wallet` signed to have `recipient` admitted or paid.
-
-    The two differ for a loan wallet. Approval sets the attestation's fields, from `investor_id` on.
-    """
+    """An application, signed by `wallet`, to admit or pay `recipient`. The recipient can be another
+    address: a loan wallet. Approval sets `investor_id` and the attestation fields after it."""
 
     code: str
     kind: Kind

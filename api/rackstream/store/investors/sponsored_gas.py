@@ -19,8 +19,8 @@ from rackstream.store.tables.admissions import gas_charges, gas_tickets
 _TICKET_SECONDS: Final = 1_800
 
 _WALLETS_A_VISITOR: Final = 3
-"""A wallet asks for gas before it signs, so anybody can ask in its name. This limits the number of
-wallets whose budget one visitor can use up."""
+"""The most wallets that one visitor may request gas for. Requests are unsigned, so without a limit
+one visitor could use up every wallet's budget."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,7 +108,7 @@ class _ShardRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ListedBatch:
-    """A batch that is a row. `samples_root` is None if an earlier release stored it."""
+    """A batch that still has its own row. `samples_root` is None in rows of earlier releases."""
 
     id: Digest
     cluster_id: ClusterId
@@ -150,7 +150,8 @@ class BatchStore:
     async def list_window(
         self, clusters: Collection[ClusterId], from_ms: int, until_ms: int
     ) -> list[ListedBatch]:
-        """The rows that overlap a window, and each agent's first that declares it complete."""
+        """List the batches that overlap a window, and each agent's first batch that declares the
+        window complete."""
         first = _LISTED.replace("select", "select distinct on (cluster_id, agent)")
         query = f"({_LISTED} {_OVERLAPS}) union ({first} {_DECLARES})"
         rows = await self._window(query, from_ms, until_ms, clusters=list(clusters))
@@ -274,8 +275,8 @@ class BatchStore:
         since_ms: int,
         to_blocks: Callable[[Sequence[bytes]], Awaitable[Sequence[Block]]],
     ) -> None:
-        """Replace the rows whose last sample is in the period that starts at `period_ms` by a block
-        for each shard. Rows with samples before `since_ms` stay."""
+        """Replace the rows whose last sample is in the period that starts at `period_ms` with one
+        block for each shard. Rows with samples before `since_ms` stay."""
         values = {"cluster": cluster_id, "shards": list(shards), "since": since_ms}
         window = {"from": period_ms, "until": period_ms + PERIOD_MS}
         async with driver(self._database.writing()) as connection:

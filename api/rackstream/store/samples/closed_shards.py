@@ -29,8 +29,9 @@ _HOLD_BLOCKS: Final = "select 1 from blocks where id = any(%(ids)s::bigint[]) or
 
 
 class ClosedShardStore:
-    """A shard's epoch can be stored with several roots, from different batches. The same root means
-    the same samples, so a row changes only if other proofs led to it."""
+    """Stores closed shards. One shard and epoch can have several roots, from different batches.
+    Equal roots mean equal samples, so a row changes only if different proofs led to the same
+    root."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

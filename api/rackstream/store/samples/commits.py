@@ -93,8 +93,8 @@ def key_of(batch: PackedBatch | SampleBatch) -> AgentKey:
 
 
 class Commit:
-    """An open transaction. `agents` has the locked rows; changes to those of added batches are
-    stored."""
+    """An open transaction. `agents` holds the locked rows of agents. A change to such a row is
+    saved if a batch of that agent was added."""
 
     def __init__(self, connection: WatchedConnection) -> None:
         self._connection = connection
@@ -103,7 +103,7 @@ class Commit:
         self._changed: set[AgentKey] = set()
 
     async def lock(self, keys: Collection[AgentKey], create: Collection[AgentKey]) -> None:
-        """Lock these agents' rows. Those in `create` get one if they have none."""
+        """Lock these agents' rows. Missing rows are created for the agents in `create`."""
         await self._lock({*keys, *create})
         if new := [key for key in create if key not in self.agents]:
             await self._connection.execute(_CREATE, _columns(new))

@@ -142,7 +142,7 @@ exact_batches: Final = Table(
     Column("cluster_id", BigInteger),
     Column("model_id", LargeBinary, nullable=False),
     Column("root", LargeBinary, index=True),
-    # The receipts' hashes under the root, ascending. A payment can leave its batch.
+    # The receipts' hashes under the root, ascending. Stored here, as payments can leave a batch.
     Column("leaves", LargeBinary),
     Column("formed_at_ms", BigInteger, nullable=False),
     Column("state", String(16), nullable=False),

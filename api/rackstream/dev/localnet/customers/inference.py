@@ -122,7 +122,7 @@ class InferenceCustomers:
 
     @cached_property
     def terms(self) -> Terms:
-        """The terms of their vouchers."""
+        """The terms of the customers' vouchers."""
         opened = self.opened
         return Terms(
             opened.chain_id, opened.payments, dev_accounts.GATEWAY.address, opened.stablecoin
@@ -204,7 +204,7 @@ class InferenceCustomers:
 
     @property
     def taken(self) -> Sequence[Authorization]:
-        """Payments by x402 that were answered since `ask` was called last."""
+        """The x402 payments whose requests were answered since the last call of `ask`."""
         return self._exact.taken
 
     async def charged(self) -> Charged:

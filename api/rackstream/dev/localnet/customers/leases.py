@@ -1,4 +1,4 @@
-"""Customers that lease GPU time and pay for the measured part; the demo also distributes here."""
+"""Simulated customers that pay for leased GPU time as measured. The demo also distributes here."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class LeaseCustomers:
         price_usd6: int,
         cluster_id: ClusterId | None = None,
     ) -> None:
-        """`cluster_id` names another cluster on the chain of `opened`."""
+        """By default the customers lease from `opened`. `cluster_id` selects another cluster."""
         self.cluster_id = cluster_id or opened.cluster_id
         self.price_usd6 = price_usd6
         self._opened = opened

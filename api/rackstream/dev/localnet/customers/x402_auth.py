@@ -28,10 +28,10 @@ EXACT = "exact"
 
 
 class ExactAuth(httpx.Auth):
-    """x402 payments for `httpx.AsyncClient`. A repeated request is paid again."""
+    """x402 payments for `httpx.AsyncClient`. A repeated request is paid again. The callback `now`
+    returns the chain's time in Unix seconds."""
 
     def __init__(self, signer: Signer, now: Callable[[], Awaitable[int]]) -> None:
-        """`now` returns the chain's time in Unix seconds."""
         self._signer = signer
         self._now = now
         self.taken: list[Authorization] = []

@@ -31,7 +31,7 @@ _GAS_WEI = 10**21
 
 
 class Actors:
-    """Acts for all local accounts on `platform`. Accounts are given by index or as such."""
+    """Sends transactions for all local accounts. Methods take an `Account` or its index."""
 
     def __init__(self, chain: LocalChain, platform: Platform) -> None:
         self.chain = chain
@@ -40,7 +40,7 @@ class Actors:
     async def run(
         self, account: Account | int, planner: Callable[..., Awaitable[Plan]], *arguments: Any
     ) -> None:
-        """Send the plans of `planner(platform, account's address, *arguments)` to their end."""
+        """Call `planner(platform, address, *arguments)` and send its steps, until none are left."""
         address = dev_accounts.account(account).address
         while True:
             plan = await self.chain.retry(lambda: planner(self.platform, address, *arguments))

@@ -28,7 +28,7 @@ from rackstream.features.offerings.contract import Offering, OfferingTotals, Veh
 from rackstream.formatting import dollars
 
 _EXCLUDED_COUNTRY = 900
-"""ISO 3166-1 gives this number to no country, so the rule refuses nobody whom users admit."""
+"""The country that the offering excludes. No real country has this code, so no user is refused."""
 
 FIRST_PROSPECTUS = b"""Rackstream Cluster 1: prospectus
 
@@ -54,7 +54,7 @@ class OfferingSetup:
     def __init__(
         self, actors: Actors, cluster_id: int, cluster: ClusterFile, now: int, deliver_by: int
     ) -> None:
-        """GPUs are paid for, and money is lent, until the Unix second `deliver_by`."""
+        """`deliver_by` is the deadline (Unix second) for paying for GPUs and for lending."""
         self._actors, self._chain = actors, actors.chain
         self._offering = actors.platform.get(Offering)
         self._offered_at = now

@@ -55,8 +55,10 @@ async def fund_traders(actors: Actors) -> None:
 
 
 async def post_offers(actors: Actors, first: LocalCluster, second_id: int) -> int:
-    """Post offers in both live clusters; returns the Unix second at which they expire. A cluster
-    whose state users have changed may get fewer."""
+    """Post offers in both live clusters; returns the Unix second at which they expire.
+
+    Some offers may be skipped if users have changed a cluster's state.
+    """
     expire_at = await actors.chain.now() + HOURS * EPOCH_SECONDS
     operator, other = dev_accounts.account(dev_accounts.OPERATOR), dev_accounts.SECOND_OPERATOR
     price_usd6, gpus = share_price_usd6(first.term("pricePaidUsd6")), first.term("gpuCount")
@@ -85,8 +87,8 @@ async def sell(
 
 
 async def _post(actors: Actors, market: _Market) -> None:
-    """Offer shares for $16,000 a little above their issue price, bid $5,000 a little below it,
-    offer loans on half of it, and offer GPUs."""
+    """Post one cluster's offers: sell $16,000 of shares just above the issue price, bid $5,000 just
+    below it, lend at half the issue price, and lease GPUs."""
     cluster_id, price = market.cluster_id, market.share_price_usd6
     for maker, is_sale, usd, price_bps in (
         (market.seller, True, 6_000, 10_200),

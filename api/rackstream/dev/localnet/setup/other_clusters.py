@@ -104,9 +104,10 @@ def second_telemetry(cluster_id: ClusterId, state: Path, anchor_ms: int) -> Tele
 
 
 async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
-    """Take eight H100s with simulated chips live, which are measured from `anchor_ms` on.
+    """Take the second cluster live: eight H100s with simulated chips, measured from `anchor_ms` on.
 
-    One customer is related to the operator, which also brings in two days' income from outside.
+    One customer is a related party of the operator. The operator also pays in two days of outside
+    income.
     """
     cluster_id, operator = await next_cluster_id(actors), dev_accounts.SECOND_OPERATOR
     gpus = second_telemetry(cluster_id, state, anchor_ms).gpus

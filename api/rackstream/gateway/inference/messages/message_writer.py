@@ -56,9 +56,12 @@ class _Block:
 
 
 class MessageWriter:
-    """The format of a message (see `AnswerFormat`). Its id contains the receipt's. `prefill` is the
-    customer's beginning of the answer, which the message does not repeat. A stream begins with
-    `input_tokens`, unless the server's first event reports them. `is_empty`: no output is wanted.
+    """Formats an answer as an Anthropic message (see `AnswerFormat`), whose id contains the receipt
+    id.
+
+    `prefill` is the start of the answer as given by the customer; it is not repeated. A stream's
+    first event shows `input_tokens`, unless the server reports its own count by then. `is_empty`
+    means that the customer wants no output.
     """
 
     def __init__(
@@ -81,24 +84,20 @@ class MessageWriter:
         self._has_started = False
 
     def whole(self, body: bytes, usage: Usage) -> bytes:
-        """The message for a whole chat completion."""
         self._take(parse_answer(body))
         content = [block.to_json() for block in self._blocks]
         return to_json(self._message(usage) | {"content": content} | self._stop())
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
-        """The events for one event of a streamed chat completion."""
         if not self._has_started and (usage := reported_usage(event)) and usage.input:
             self._first_usage = Usage(usage.input, 0, min(usage.cached, usage.input))
         return self._started(self._take(event))
 
     def end(self, usage: Usage) -> bytes:
-        """The last events of a complete stream."""
         delta = {"type": "message_delta", "delta": self._stop(), "usage": _usage(usage)}
         return self._started([*self._end_block(), delta, {"type": "message_stop"}])
 
     def failure(self, error: BaseException, usage: Usage) -> bytes:
-        """The last event of a stream that failed."""
         status, _, message = shown_error(error)
         return _encoded([anthropic_error(status, message)])
 

@@ -28,14 +28,16 @@ _READABLE: Final = "text:"
 
 
 def portable_reasoning(text: str) -> str:
-    """Reasoning as `encrypted_content`, which clients send back with their next request. It is not
-    encrypted. The prefix tells it from another provider's, which this gateway cannot read.
+    """Encode reasoning as `encrypted_content`, which clients send back with their next request.
+
+    It is not really encrypted. A prefix distinguishes it from other providers' unreadable content.
     """
     return _READABLE + text
 
 
 def to_messages(instructions: object, given: object) -> list[Fields]:
-    """The messages. Raises InvalidInput, which names the item."""
+    """Convert instructions and input to chat messages. Raises InvalidInput, which names the
+    item."""
     if instructions is not None and not isinstance(instructions, str):
         raise Malformed("instructions", instructions, "a string")
     if isinstance(given, str) and given:

@@ -1,8 +1,8 @@
 """Converts a request for a response into a chat completion.
 
 Settings that a chat completion has under another name are renamed. Unknown fields are ignored: they
-are not forwarded, so they cannot cause uncharged tokens. What would change the answer but cannot be
-done here is rejected by name.
+are not forwarded, so they cannot cause uncharged tokens. An unsupported field that would change the
+answer is rejected, and the error names it.
 """
 
 from __future__ import annotations

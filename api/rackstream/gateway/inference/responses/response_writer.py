@@ -38,7 +38,8 @@ _TEXTS: Final = (
 
 
 class ResponseWriter:
-    """The format of a response (see `AnswerFormat`). Its id contains the receipt's."""
+    """Formats an answer for `/v1/responses` (see `AnswerFormat`). Its id contains the receipt
+    id."""
 
     def __init__(self, request: ResponseRequest, receipt_id: str, created_at: int) -> None:
         self._request = request
@@ -52,20 +53,16 @@ class ResponseWriter:
         self._sequence = 0
 
     def whole(self, completion: bytes, usage: Usage) -> bytes:
-        """The response to a whole chat completion."""
         self._take(parse_answer(completion))
         return to_json(self._end(usage)[-1]["response"])
 
     def event(self, event: Mapping[str, Any], data: bytes) -> bytes:
-        """The events for one event of a streamed chat completion."""
         return self._encoded(self._take(event))
 
     def end(self, usage: Usage) -> bytes:
-        """The last events of a complete stream."""
         return self._encoded(self._end(usage))
 
     def failure(self, error: BaseException, usage: Usage) -> bytes:
-        """The last event of a stream that failed."""
         status, code, message = shown_error(error)
         if code != CONTEXT_EXCEEDED:
             # Clients repeat a request after `server_error`.

@@ -117,9 +117,8 @@ def function_name(call: Mapping[str, Any], place: str) -> str:
 
 
 def free_text(arguments: str) -> str:
-    """A custom tool's input in the arguments of its function. Models also misname the argument, or
-    write the text without JSON.
-    """
+    """Extract a custom tool's input from the arguments of its function call. This tolerates models
+    that misname the argument or write plain text instead of JSON."""
     with suppress(ValueError):
         found = from_json(arguments, allow_partial="trailing-strings")
         if isinstance(found, dict):

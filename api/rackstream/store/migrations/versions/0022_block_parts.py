@@ -1,4 +1,4 @@
-"""A block's parts as columns, and closed shards that name the blocks they used.
+"""Store a block's parts in separate columns, and let closed shards refer to the blocks they used.
 
 Revision: 0022
 """
