@@ -148,7 +148,7 @@ def as_table(value: object, name: str, expected: str = "a table of fields") -> d
 
 
 def text_in(table: Mapping[str, Any], key: str, name: str | None = None) -> str:
-    """A text that is not blank. Raises Malformed, which calls it `name` or `key`."""
+    """Read a non-blank string from a table. Raises Malformed, naming `name` or else `key`."""
     value = table.get(key)
     if not isinstance(value, str) or not value.strip():
         raise Malformed(name or key, value, "a text")

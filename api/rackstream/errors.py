@@ -152,7 +152,7 @@ class NotMeasuredYet(InvalidInput):
 
 
 class TableRefused(InvalidInput):
-    """`row` counts the file's lines from 1, header included; None if no single row is invalid."""
+    """A table is invalid. `row` is the faulty line, counted from 1 with the header, or None."""
 
     code = "trace-refused"  # as in 0.1.0, which read only traces
 
@@ -375,7 +375,7 @@ class ChainError(RackstreamError):
 
 
 class ContractReverted(ChainError):
-    """`name` is the Solidity error (`MetricsOracle_Replayed`), `arguments` its fields by name."""
+    """A call reverted. `name` is the Solidity error, and `arguments` are its fields by name."""
 
     code = "contract-reverted"
 

@@ -47,7 +47,7 @@ def dollars(usd6: int, *, decimals: int = 2) -> str:
 
 
 def cents(usd6: int) -> str:
-    """A sum for people, rounded to the nearest cent. One below half a cent keeps its digits."""
+    """Format dollars to the nearest cent. An amount below half a cent keeps all its digits."""
     rounded = (abs(usd6) + CENT // 2) // CENT * CENT
     return dollars(rounded if usd6 > 0 else -rounded) if rounded else price(usd6)
 
@@ -80,7 +80,6 @@ def fine_dollars(usd6: Fraction, decimals: int = 15) -> str:
 
 
 def units(amount: int) -> str:
-    """An integer with thousands separators."""
     return f"{amount:,}"
 
 

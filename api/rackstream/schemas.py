@@ -35,8 +35,8 @@ class Model(BaseModel):
 
     @classmethod
     def from_record(cls, *records: object, **others: object) -> Self:
-        """Validate a model from the attributes of the same names, each of the first record that has
-        it. `others` adds or replaces fields. Integers and bytes become text in fields of text."""
+        """Build a model from the records' attributes, taking each from the first record that has
+        it. `others` adds or replaces fields. Integers and bytes are converted for string fields."""
         values = {}
         for name, field in cls.model_fields.items():
             value = others[name] if name in others else _attribute(records, name)

@@ -1,6 +1,6 @@
 """`rackstream access`: opens a machine to its lessees, configured by RACKSTREAM_ACCESS_…
 
-It runs until SIGTERM or SIGINT, and then leaves open what is open.
+It runs until SIGTERM or SIGINT, and does not close open leases when it stops.
 
 Exit status: 0 stopped as told, 1 a fault, 2 the settings do not allow a start.
 """

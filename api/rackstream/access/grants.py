@@ -36,10 +36,10 @@ def grants_in(
     uuids: Sequence[str],
     opened: Mapping[int, AccessGrant],
 ) -> dict[int, AccessGrant]:
-    """The grants of a machine with these GPUs in an hour, by lease id. `leases`: of its cluster.
+    """The grants for a machine's GPUs in one hour, by lease id. `leases` are the cluster's.
 
-    A lease that was `opened` for its holder stays open without GPUs, so that neither a curtailment
-    nor a move to another machine costs the holder's files.
+    A lease in `opened` stays open for its holder even without GPUs here, so that a curtailment or a
+    move to another machine does not delete the holder's files.
     """
     assigned = assign_gpus(leases, epoch)
     own = {gpu_id_of(uuid): split_name(uuid).base for uuid in uuids}

@@ -1,4 +1,4 @@
-"""Calls the operator's hook until the machine is as the grants say.
+"""Calls the operator's hook until the machine's state matches the grants.
 
 1. Close the leases that are over or have another holder.
 2. Take GPUs away from the leases that lose them.
@@ -33,8 +33,8 @@ class _StoredGrants(BaseModel):
 
 
 class HookRunner:
-    """Runs the hook. `opened` has the grants that may be in force as of `block`; both are stored at
-    `path`. Raises ConfigurationError if that file is damaged."""
+    """Runs the hook. The file at `path` stores `opened`, the grants that may be in force, and the
+    `block` they were read at. Raises ConfigurationError if that file is damaged."""
 
     def __init__(self, command: Sequence[str], path: Path, timeout_seconds: float) -> None:
         self._command = command

@@ -1,7 +1,7 @@
 """Takes applications and decides them.
 
 On chain, a newer attestation overrides a revocation. So each decision reads one block, and dates
-its attestation with that block's time. A revocation that it did not see then makes it void.
+its attestation with that block's time. A later revocation then makes the attestation void.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Applications in a day: of each kind, from one IP address, and for test dollars."""
+    """Daily limits on applications: per kind, per IP address, and for test dollars."""
 
     of_kind: int
     from_ip: int

@@ -183,7 +183,7 @@ class Admissions:
                 return
 
     async def _advance(self, application: Application) -> bool:
-        """Returns whether the application's transaction is waiting to be mined."""
+        """Advance an application by one step. Returns whether its transaction is pending."""
         purpose, refusal = f"{application.kind}/{application.code}", None
         step = await self._step(application)
         is_loan_wallet = application.kind == "loan-wallet"

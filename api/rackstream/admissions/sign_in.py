@@ -38,7 +38,7 @@ _STATEMENTS: Final[dict[Kind, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """An applicant's request. Only that for a loan wallet names a cluster."""
+    """An applicant's request. `cluster_id` is set only in a request for a loan wallet."""
 
     kind: Kind
     wallet: Address

@@ -5,7 +5,7 @@
 3. Sign them as proofs, write these to disk, and send them until each reporter has answered.
 4. Repeat after 1, 2, 4… minutes for the GPUs that are not confirmed by more than a third.
 
-The last two hours are made up for if the reporters still need them. No failure here stops sampling.
+Missing proofs of the last two hours are sent too, if still needed. No failure here stops sampling.
 """
 
 from __future__ import annotations
@@ -169,7 +169,7 @@ class Prover:
         return self._hours[epoch]
 
     def _unproven(self, hour: _Hour) -> dict[str, str]:
-        """The names of the GPUs that still need a proof, by PDI."""
+        """The names of the GPUs that still need a proof, by their chips' device ids (PDIs)."""
         return {
             pdi: name
             for name in (self.names() if hour.is_needed else ())

@@ -52,8 +52,8 @@ class Sampler:
         poll_ms: Pause between two iterations.
         retention_ms: Batches that are in the outbox for longer expire.
         exit_after_seconds: `run` ends after this time without a reading of any GPU.
-        exits_after_reading: Whether it also ends if GPUs could be read before. False for a
-            source whose memory of them a new process would lack.
+        exits_after_reading: Whether `run` ends even if GPUs were readable earlier. False for
+            exporters, because a new process would not know that an exporter is frozen.
     """
 
     source: Source

@@ -118,8 +118,8 @@ class UnregisteredGpus:
                 self.left_out = await self._unlisted(self.left_out)
 
     async def _last_unlisted(self, gpu: GpuId, epochs: Set[Epoch]) -> Epoch | None:
-        """The last of `epochs` in which this GPU was not registered, or None if there is none. If
-        it is not registered now either, the result stands for all epochs."""
+        """The last of `epochs` in which this GPU was not registered, or None if there is none. A
+        GPU that is still unregistered now is treated as unregistered in all epochs."""
         if gpu in self.left_out or await self._unlisted({gpu}):
             self.left_out |= {gpu}
             return Epoch(UINT32_MAX)

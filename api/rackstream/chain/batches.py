@@ -63,9 +63,9 @@ class _Call:
 
 
 class RecentBlocks:
-    """The known headers and the followed events of the chain that ends in `head`.
+    """Caches block headers and followed events for the chain that ends in `head`.
 
-    `read` returns the events of a range's first blocks, and the number of these blocks.
+    `read` fetches the events of the first blocks of a range, and says how many blocks it covered.
     """
 
     def __init__(self, head: Block, read: _Read) -> None:
@@ -87,7 +87,7 @@ class RecentBlocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Add these events to the shared request. A full list is emptied first."""
+        """Add these events to the shared request. At its size limit, they replace all others."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES
@@ -96,7 +96,7 @@ class RecentBlocks:
     async def logs(
         self, wanted: LogFilter, blocks: range, kept_blocks: int, lag_blocks: int
     ) -> list[Log] | None:
-        """The events of these blocks; None if they are not kept. The last `lag_blocks` are read
+        """The events of these blocks; None if they are not cached. The last `lag_blocks` are read
         again with the next head, because a node that lags may omit their events."""
         names = wanted.topics[0] if wanted.topics else None
         kinds = set(product(wanted.addresses, [names] if isinstance(names, bytes) else names or ()))

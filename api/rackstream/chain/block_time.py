@@ -29,7 +29,7 @@ class Span:
 
 
 CONFIRMED: Final = Span(24, 12)
-"""The wait until a transaction counts, unless the service's CONFIRMATIONS is set."""
+"""The wait until a transaction is final, unless the service's CONFIRMATIONS is set."""
 
 MAX_LAG: Final = Span(20, 10)
 """Nodes further behind the best one are not used. It is shorter than CONFIRMED, so that switching
@@ -37,7 +37,7 @@ nodes does not look like a reorganisation.
 """
 
 SETTLED: Final = Span(128, 64)
-"""Younger events are not kept: a reorganisation can remove them, and a node may lack some."""
+"""The age at which events can be cached. Newer ones can be reorganised, or missing at a node."""
 
 
 @dataclass(frozen=True, slots=True)

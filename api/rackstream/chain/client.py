@@ -39,8 +39,8 @@ from rackstream.types import Address
 DEFAULT_TIMEOUT_SECONDS = 10.0
 
 PINNED_SECONDS: Final = 120.0
-"""After a receipt, reads name their block for this long, which costs a second request. No usable
-node lags longer."""
+"""For this long after a receipt, reads name a block number instead of `latest`, so that a lagging
+node cannot answer with old state. This costs a second request."""
 
 _HEAD_SAMPLES: Final = 5
 """Requests that a command makes to find the newest back end of a load balancer."""
@@ -60,9 +60,9 @@ _GET_OPERATOR_FEE: Final = keccak256(b"getOperatorFee(uint256)")[:4]
 class ChainClient(Providers):
     """A client for one chain. It prefers the nodes at `urls` in the given order.
 
-    `origin` is a contract that emitted an event when it was created. Old events are only read from
-    nodes that have this one. A service `is_following`: it reads only at a current head, and must
-    read the events of the last `lag_blocks` again, because a node that lags may omit them.
+    `origin` is a contract whose creation event shows whether a node still has old events. Services
+    set `is_following`. The client then reads only at a current head, and the caller must read the
+    events of the last `lag_blocks` again, because a node that lags may omit them.
     """
 
     def __init__(
@@ -397,8 +397,8 @@ class ChainClient(Providers):
     # -- nodes that lag ---------------------------------------------------------------------------
 
     def _is_pinned(self, block: int | str) -> bool:
-        """Whether a block's name is replaced by the head's number. A node that lags refuses a
-        number, but answers for a name with its old state."""
+        """Whether to replace a block's name by the head's number. A lagging node rejects a number
+        that it lacks, but would answer a name such as `latest` with old state."""
         if not self.is_public or block not in ("latest", "pending"):
             return False
         return time.monotonic() < self._pinned_until or (self._is_following and block == "latest")
@@ -412,8 +412,9 @@ class ChainClient(Providers):
 
 
 async def depth_of(client: ChainClient, confirmations: int | None) -> int:
-    """The blocks after a transaction's block until it counts. `confirmations` is the service's
-    setting; without it, they last as long as CONFIRMED.
+    """The number of confirmations after which a transaction is final.
+
+    This is the service's setting `confirmations`, or by default the blocks in CONFIRMED.
     """
     return await client.blocks_in(CONFIRMED) if confirmations is None else confirmations
 

@@ -139,7 +139,6 @@ def save(release: Release, name: str | None = None) -> Path:
 
 
 def path_of(name: str) -> Path:
-    """The file of a release."""
     return DIRECTORY / f"{name}.json"
 
 

@@ -145,7 +145,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """The newest block to cache. Readers that follow the head never go back that far."""
+        """The newest block to cache. It is older than any block that a follower reads again."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)
@@ -249,7 +249,7 @@ class EventCache:
     async def _fetch(
         self, needed: Sequence[Address], first: int, last: int, is_newest_first: bool
     ) -> int:
-        """Fetch and cache as many of these blocks as one request allows. Returns the last."""
+        """Fetch and cache as many blocks as one request allows. Returns the last one's number."""
         kept = self._spans_at(last if is_newest_first else first)
         others = (address for address in self._known if address not in kept)
         addresses = list(dict.fromkeys([*needed, *others]))[: max(MAX_ADDRESSES, len(needed))]

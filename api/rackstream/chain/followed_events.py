@@ -25,9 +25,8 @@ same header, which a server reads once."""
 
 
 class FollowedEvents:
-    """The events with these names from block `start` on; `first_indexed` filters the first indexed
-    field. If the chain has replaced blocks that were read, it reads all again.
-    """
+    """Follows the events with these names from block `start` on. `first_indexed` filters the first
+    indexed field. After a reorganisation of blocks that were read, it starts again."""
 
     def __init__(
         self,
@@ -108,9 +107,9 @@ class FollowedEvents:
 
 
 class FollowedBook(Generic[_Book]):
-    """The state that follows from events. Each settled event is applied once, so a new block costs
-    no more with a long history. `after` returns a new book and leaves the old one unchanged.
-    """
+    """Keeps a state (a "book") that is computed from events. Each settled event is applied once, so
+    a long history does not slow new blocks. `after` returns a new book and leaves the old one
+    unchanged."""
 
     def __init__(
         self,

@@ -51,11 +51,11 @@ _MAX_PATIENCE: Final = 1_024
 
 
 class LogWindow:
-    """The blocks that a node accepts per request for events.
+    """The number of blocks that a node accepts per request for events.
 
-    After a refusal it is the largest range that worked. After a series of accepted requests it
-    doubles, because the reason may have been the number of events. Each refusal doubles the length
-    of that series; it is short again when a doubled range was accepted.
+    After a refusal, this is the largest range that worked. It doubles after a run of accepted
+    requests, because the refusal may have been due to the number of events. Each refusal doubles
+    the required length of that run, and an accepted doubled range resets it.
     """
 
     def __init__(self) -> None:

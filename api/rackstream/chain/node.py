@@ -91,9 +91,9 @@ Result = TypeVar("Result")
 class Node:
     """A node at one URL that serves the expected chain.
 
-    `failure` is the reason not to use it, or None. `ChainClient` sets it after a failed request and
-    after comparing nodes. `newest` is the newest block when `newest_block` was last called.
-    `requests` counts those that were sent, by method.
+    `failure` is the reason not to use the node, or None. `ChainClient` sets it after a failed
+    request and after comparing nodes. `newest` is the last result of `newest_block`. `requests`
+    counts the requests that were sent, by method.
     """
 
     def __init__(self, url: str, *, chain_id: int, timeout_seconds: float, attempts: int) -> None:
@@ -264,7 +264,7 @@ def _retry_seconds(header: bytes | None) -> float:
 
 
 def _redirected(url: str, location: str) -> str:
-    """The target of a redirect. User and password stay with the same server, and reach no other."""
+    """The target of a redirect. User and password are kept only if the server is the same."""
     old, new = urlsplit(url), urlsplit(urljoin(url, location))
     is_same = (new.scheme, new.netloc) == (old.scheme, old.netloc.rpartition("@")[2])
     return (new._replace(netloc=old.netloc) if is_same else new).geturl()

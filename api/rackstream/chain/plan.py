@@ -68,7 +68,7 @@ class Plan:
     """The reason why there are no steps."""
 
     done_before: str | None = None
-    """Set if the account has already done the same, and the steps would do it again."""
+    """Set if the account has already done this action, so that the steps would repeat it."""
 
     later: Sequence[str] = ()
     """Describes steps that depend on the results of these. The planner is then called again."""
@@ -80,7 +80,7 @@ class Plan:
     """The clusters that the steps put money into. Their notices are shown with the terms."""
 
     party: Party | None = None
-    """The group whose risks the signer takes on. Its protections are shown with the terms."""
+    """The role that the signer takes, such as lender. Its protections are shown with the terms."""
 
     summary: Summary | None = None
     """If set, a review shows it first, and folds away the terms that are not warnings."""

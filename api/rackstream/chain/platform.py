@@ -32,10 +32,10 @@ _Wrapper = TypeVar("_Wrapper", bound=Contract)
 
 
 class Platform:
-    """The contracts of a deployment. `directory` is the folder of its record, if new contracts
-    may be added to it. `current` returns the newest contracts.
+    """The contracts of a deployment. Looking up a missing one raises DeploymentMissing.
 
-    Looking up a contract that the deployment lacks raises DeploymentMissing.
+    `directory` is the folder of the deployment record, or None if the record is read-only.
+    `current` returns the newest contract release.
     """
 
     def __init__(

@@ -138,8 +138,8 @@ class Providers:
         return head
 
     def _saw(self, number: int) -> int:
-        """Note a node's newest block, and return `newest`. A higher one that no node confirms for
-        MAX_LAG is forgotten: a reorganisation has removed it."""
+        """Record a node's newest block number, and return `newest`. If no node confirms `newest`
+        for MAX_LAG, it is lowered, because a reorganisation has removed that block."""
         now = time.monotonic()
         is_forgotten = not self.is_public or now > self._confirmed_at + MAX_LAG.seconds
         if number >= self.newest or is_forgotten:

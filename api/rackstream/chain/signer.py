@@ -200,7 +200,6 @@ class Sent:
 
     @property
     def receipt(self) -> Receipt:
-        """The receipt of the last step."""
         return self.mined[-1][1]
 
     @property
@@ -214,7 +213,7 @@ class Sent:
 
 
 class Observer:
-    """Follows the sending of a plan. A command shows each plan and asks; it may raise to stop."""
+    """Callbacks during the sending of a plan, such as a confirmation. Raising stops the plan."""
 
     async def planned(self, plan: Plan) -> None:
         """Called before the steps of a plan are sent, and for a plan without steps."""
@@ -231,10 +230,10 @@ async def send_plan(
     deployer: Signer | None = None,
     observer: Observer | None = None,
 ) -> Sent:
-    """Simulate a plan, then send its steps. A planner is called again until no step is `later`.
+    """Simulate a plan, then send its steps. A planner is called again while it has `later` steps.
 
-    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`, or
-    StepsFailed after all other steps of an independent plan.
+    `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. An
+    independent plan continues after a failed step, and raises StepsFailed at the end.
     """
     observer = observer or Observer()
     sent, failures = Sent(), []
@@ -270,7 +269,7 @@ async def wait_until_idle(
 ) -> bool:
     """Wait for the account's pending transactions; returns whether it had any. Raises NotMined.
 
-    Planned without their effects, a payment that an interrupted command sent would be made twice.
+    Without this wait, a new plan could repeat a payment that an interrupted command has sent.
     """
     pending = await client.nonce_of(account, "pending")
     if await client.nonce_of(account) >= pending:

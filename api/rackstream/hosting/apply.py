@@ -1,12 +1,12 @@
-"""`rackstream apply`: does on chain what `rackstream.toml` describes and the chain lacks.
+"""`rackstream apply`: sends the transactions that make the chain match `rackstream.toml`.
 
 1. Ask the model servers, so that a wrong name stops the command before it sends anything.
-2. One's own platform: deploy the contracts, and register the reporter.
+2. For a founder: deploy the contracts, and register the reporter.
 3. Register the cluster. Without the registrar's role, write the file for the registrar and stop.
 4. Schedule a change if the specification differs from the file.
 5. Become its operator, issue the shares, and go live.
 6. Sign the prices, and send the services coins for gas.
-7. Say what still differs from the file, such as a change whose notice runs.
+7. Say what still differs from the file, such as a change in its notice period.
 
 Steps 3 to 5 are for the issuer of a cluster. `parties.py` has the steps of the other parties.
 
@@ -106,7 +106,7 @@ async def _summary(run: Run, config: Config, cluster_id: int, waiting: list[str]
 
 
 async def _issue(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Take one's own registered cluster live. Returns what is still outstanding."""
+    """Take the account's own cluster live. Returns the steps that are still open."""
     platform, gpus = run.platform, GpuSet(ClusterId(cluster_id), config.gpus)
     if gpus != config.gpus and not run.mode.dry_run:
         gpu_manifests.write(config.manifest, gpus)
@@ -165,7 +165,7 @@ async def _register(run: Run, config: Config) -> int:
 
 
 async def _find(run: Run, config: Config) -> int | None:
-    """Find the owner's cluster by its first GPUs, or else by the manifest's id.
+    """Find the owner's cluster by the GPUs it was registered with, or else by the manifest's id.
 
     No other part of the file matters, so an edit never registers a second cluster.
     """

@@ -6,8 +6,8 @@ A backup is a tar file with a dump of each database, the cache of past events, a
 Each member is encrypted in parts with AES-GCM, under
 `keys/backup.password`. The hashes show whether a dump's parts are complete and in order.
 
-A restore replaces the databases, and adds the files and keys that are missing. What exists is newer
-than the backup, and stays. The services deal with what happened since (docs/live.md).
+A restore replaces the databases, and adds the files and keys that are missing. Existing ones
+are newer, so they stay. The services deal with what happened since (docs/live.md).
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ async def restore(
     ask: Callable[[], object],
     say: Callable[[str], None],
 ) -> None:
-    """Restore into `folder`, once `ask` has returned."""
+    """Restore a backup into `folder`. `ask` gets the user's confirmation before any change."""
     with TemporaryDirectory(dir=folder) as name:
         work = Path(name)
         content = _unpack(source, password, work)
@@ -210,7 +210,7 @@ def _require_same_machine(content: dict[str, Any], folder: Path, source: Path) -
 
 
 def _identity(config_name: str, text_of: Callable[[str], str | None]) -> dict[str, object]:
-    """The chain, platform and cluster of a machine's files, as far as they are readable."""
+    """Read the chain, platform and cluster from a machine's files, skipping unreadable ones."""
     found: dict[str, object] = {}
     unreadable = suppress(ValueError, KeyError, TypeError)
     with unreadable:
@@ -277,7 +277,7 @@ async def _restore_keys(
         keystore, address = keystore_of(config.keys, name), Signer(bytes.fromhex(secret)).address
         if address in map(accounts.address_in, config.keys.rglob("*.json")):
             continue
-        # An old key that waits for its successor is revoked, but still signs.
+        # A key that is being replaced is already revoked, but is still needed for signing.
         is_current = "/" not in name and name + NEXT not in keys
         if keystore.exists() or (is_current and await is_revoked(platform, owner, address)):
             if not keystore.exists():
@@ -289,7 +289,7 @@ async def _restore_keys(
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:
-    """The most that customers can owe the gateway: their locks, and their covered credit."""
+    """An upper bound on customers' debts: locked amounts, plus credit that balances cover."""
     if "gateway" not in config.services:
         return 0
     payments = platform.get(InferencePayments)

@@ -217,7 +217,7 @@ def variable_of(service: str, setting: str) -> str:
 
 
 def _settings(document: Mapping[str, Any], service: str, problems: Problems) -> dict[str, str]:
-    """A service's section: its settings in camel case, as `creditUsd6` for CREDIT_USD6."""
+    """Parse a service's section. Its keys are in camel case: `creditUsd6` for CREDIT_USD6."""
     table = problems.check(_table, document, service) or {}
     names = SERVICES[service].settings.model_fields.keys() - _DERIVED
     known = {to_camel(name): name for name in names}
@@ -262,7 +262,7 @@ def _weekly_cap(document: Mapping[str, Any]) -> int:
 def _cluster(
     document: Mapping[str, Any], folder: Path, problems: Problems
 ) -> tuple[ClusterFile | None, GpuSet | None, Path | None]:
-    """The description of one's own cluster, the GPUs, and their file."""
+    """Parse `[cluster]` into the cluster's description, its GPUs, and the manifest's path."""
     check = problems.check
     if not document.keys() & {"cluster", "agent", "gateway"}:
         return None, None, None

@@ -1,8 +1,9 @@
-"""The coins that the accounts of a machine need.
+"""Keeps a machine's accounts supplied with coins for gas.
 
-People fund the owner, and `apply` passes the services their part. From then on `serve` refills them
-from the gas account, under a weekly cap. It notes each refill in a file before it sends it. A
-transaction of the account that the file lacks, as after a restore, counts as the largest refill.
+The user funds the owner's account, and `apply` passes coins on to the services. Later, `serve`
+refills them from the gas account, under a weekly cap. Each refill is logged in a file before it is
+sent. If the file lacks one of the gas account's transactions, as after a restore, that transaction
+is counted as a refill of the maximum size.
 """
 
 from __future__ import annotations
@@ -88,8 +89,8 @@ def _transfer(name: str, address: Address, wei: int) -> Step:
 
 
 async def refill(client: ChainClient, config: Config) -> Plan:
-    """The owner fills each service up to a week's gas, and the gas account up to the weekly cap, if
-    it has less than half of that."""
+    """Top up each service to a week's gas, and the gas account to the weekly cap, from the owner's
+    account. Accounts that still have at least half of their target are skipped."""
     steps = [_transfer(name, *lack) for name, lack in (await _lacking(client, config)).items()]
     if cap := config.weekly_cap_wei:
         address = address_in(keystore_of(config.keys, "gas"))
@@ -100,8 +101,8 @@ async def refill(client: ChainClient, config: Config) -> Plan:
 
 
 async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[str], None]) -> None:
-    """Fill the services from the gas account, as far as the cap allows. `client` refuses an old
-    head. Raises Unavailable, ChainError, InsufficientFunds or OSError."""
+    """Refill the services from the gas account, within the weekly cap. `client` must reject a stuck
+    node. Raises Unavailable, ChainError, InsufficientFunds or OSError."""
     if not (cap := config.weekly_cap_wei):
         return
     signer = find_signer(str(keystore_of(config.keys, "gas")))

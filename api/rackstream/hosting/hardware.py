@@ -26,8 +26,8 @@ _READING_SECONDS: Final = 60.0
 
 @dataclass(frozen=True)
 class Hardware:
-    """`agent` is the section `[agent]` that measures these GPUs. `model` is the driver's name of
-    the first one, if it is known."""
+    """The GPUs that were found. `agent` is the `[agent]` section that measures them. `model` is the
+    driver's name for the first GPU, if known."""
 
     uuids: list[str]
     agent: dict[str, str]

@@ -43,7 +43,7 @@ def ensure_key(folder: Path, name: str, secret: bytes | None = None) -> Address:
 
 
 def newest_of(folder: Path, name: str) -> Path:
-    """The keystore of a key's waiting successor if there is one, else the key's own."""
+    """The keystore of a key's pending replacement, or else of the key itself."""
     following = keystore_of(folder, name + NEXT)
     return following if following.exists() else keystore_of(folder, name)
 

@@ -153,7 +153,7 @@ async def make_api_key(run: Run, config: Config) -> None:
 
 
 async def is_revoked(platform: Platform, owner: Address, key: Address) -> bool:
-    """Whether a session key was revoked. The state cannot tell, so this reads events."""
+    """Whether a session key was revoked. Only events show this, not the contract's state."""
     contract, names = platform.get(InferencePayments), ["SessionAuthorised", "SessionRevoked"]
     start = platform.block_of(contract.ABI)
     async for event in contract.newest_first(names, from_block=start, first_indexed=owner):

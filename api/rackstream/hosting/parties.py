@@ -142,7 +142,7 @@ async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
 
 
 async def announce(run: Run, config: Config, cluster_id: int) -> list[str]:
-    """Sign the URLs of the gateway and of the page for applying. A reporter signs its own."""
+    """Sign the URLs of the gateway and the application page. Reporters sign their own URLs."""
     platform, urls = run.platform, config.public_urls
     directory = config.directory(platform)
     if "admissions" in config.services and "web" in urls and not run.mode.dry_run:

@@ -126,8 +126,8 @@ class Postgres:
         self._execute(database, renumber, first_number)
 
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
-        """Let a service use its database after its key was replaced. Unless it `keeps_rows`, it
-        gets an empty one, and the new name of the old one is returned."""
+        """Assign a service's database to its new key. Without `keeps_rows`, rename the old database
+        instead, so that the service starts with an empty one, and return the new name."""
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None
         own = address_bytes(account)

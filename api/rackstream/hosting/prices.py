@@ -23,9 +23,9 @@ _RENEW_SECONDS: Final = 180 * SECONDS_A_DAY
 
 
 def find_servers(config: Config) -> list[tuple[Sale, ModelServer]]:
-    """Each sale with its server, reduced to the models that it sells.
+    """Pair each sale with its server, listing only the models that the sale names.
 
-    Raises NotFound if a server lacks one of them, and the errors of `discover`.
+    Raises NotFound if a server lacks one of these models, and the errors of `discover`.
     """
     found = []
     for sale in config.sales:
@@ -72,7 +72,7 @@ async def write_fleet(
         if sale.api_key_file:
             entry["apiKeyFile"] = str(sale.api_key_file)
         if earlier := upstreams.get(sale.url):
-            # One server with several prices.
+            # Several sales name this server, so merge their entries.
             sizes = (part.get("templateTokens", 0) for part in (earlier, entry))
             models = earlier["models"] | entry["models"]
             entry = earlier | entry | {"models": models, "templateTokens": max(sizes)}

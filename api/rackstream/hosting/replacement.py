@@ -1,6 +1,6 @@
 """`rackstream key replace`: replaces one of the machine's keys, which may be stolen.
 
-1. Show what that does, and ask.
+1. Show the effects, and ask for confirmation.
 2. Revoke the key on chain, as if it were a session key. By this mark, `restore` knows that a key in
    an older backup was replaced.
 3. Save what depends on the key: uncollected charges, coins, an owner's roles and shares.
@@ -120,7 +120,7 @@ async def replace_key(run: Run, config: Config, name: str, to: str | None) -> No
 
 
 async def _require_fit(run: Run, config: Config, new: Address) -> None:
-    """Refuse a new owner that could not take over, before any key is replaced."""
+    """Check that the new owner can take over, before any key is replaced."""
     platform = run.platform
     refuse_well_known(new, config.chain_id)
     if new == run.address:
@@ -248,7 +248,7 @@ async def _collect(run: Run, config: Config, seconds: int) -> int:
 
 
 async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool:
-    """Whether a batch is open, or a payer still covers a charge. Revoked keys cover none."""
+    """Whether a batch is open, or any charge is collectable. Those of revoked keys are not."""
     if await store.open() is not None:
         return True
     payments, keystore = run.platform.get(InferencePayments), keystore_of(config.keys, "gateway")

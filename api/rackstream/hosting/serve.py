@@ -170,7 +170,7 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
 
 
 async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
-    """Run until the services must stop. Returns the names of the keys whose successors are due."""
+    """Monitor the services until they must stop. Returns the names of the keys to switch now."""
     platform, has_changed = status.platform_of(config), asyncio.Event()
     remedies: dict[str, set[str]] = {}
     submitted: set[bytes] = set()

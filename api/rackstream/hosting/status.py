@@ -77,8 +77,8 @@ async def examine(config: Config) -> list[Finding]:
 
 
 async def check_machine(config: Config, *, is_thorough: bool = True) -> list[Finding]:
-    """Services, disk and backup. The web pages' readiness costs requests to the node, so it is
-    asked only if `is_thorough`."""
+    """Check the services, the disk and the backup. The web server is checked only if
+    `is_thorough`, because its check sends requests to the node."""
     async with httpx.AsyncClient(verify=tls_context(), timeout=10) as http:
         services = await asyncio.gather(
             *(

@@ -1,7 +1,8 @@
-"""Makes the chain accept the machine's keys, and finds the new ones that are due.
+"""Registers the machine's keys on chain, and finds out when to switch to new keys.
 
-The contracts give notice of a new reporter's key, agent and issuer. Until then the new key waits in
-`NAME-next.json`. The steps of `apply` return a sentence for each thing that is still outstanding.
+A new reporter key, agent or issuer takes effect only after a notice period. Until then the new key
+is kept in `NAME-next.json`. Each step of `apply` returns sentences that describe what is left to
+do.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from rackstream.kit.cli.run import Run
 
 
 def ensure_keys(config: Config) -> None:
-    """Create the missing keys, except those on which customers or samples depend."""
+    """Create missing keys. Raises ConfigurationError if a used gateway or agent key is lost."""
     for name in config.signers:
         is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
         if is_lost and name in ("gateway", "agent"):
@@ -85,7 +86,7 @@ async def register_reporter(run: Run, config: Config) -> list[str]:
 
 
 async def become_issuer(run: Run, cluster_id: int) -> list[str]:
-    """Take the issuer's office over from a replaced owner, with the registrar's notice."""
+    """Make the new owner the cluster's issuer, which takes the registrar's notice period."""
     platform, owner = run.platform, run.address
     authority, registry = platform.authority, platform.registry
     if (issuer := await registry.read("issuerOf", cluster_id)) == owner:
@@ -106,8 +107,10 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
 
 
 async def find_due(config: Config, platform: Platform) -> list[str]:
-    """The services whose new key the chain expects now. Activates a set of reporters that is due,
-    if the machine's reporter waits for it."""
+    """Return the services that must switch to their new key now.
+
+    If the machine's reporter is waiting for a reporter set that is due, this activates the set.
+    """
     due, client = [], platform.client
     if "reporter" in config.services:
         signer = find_signer(str(keystore := newest_of(config.keys, "reporter")))

@@ -2,11 +2,11 @@
 
 1. Find what is due (`finders.py`).
 2. Wait for this keeper's turn: each task has its own delay for each keeper, up to `turn_s`.
-   Whoever comes first does it, and the others find that it is no longer due.
+   The first keeper does the task, and the others find that it is no longer due.
 3. Send the transaction if the fees of the last 24 hours leave room for it, and keep it going until
    it is mined.
 
-A process that is killed loses nothing: what is due is read from the chain, and a transaction is
+A process that is killed loses nothing: due tasks are read from the chain, and a transaction is
 stored before it is sent. Doing a task twice costs gas and moves no money twice.
 """
 
@@ -192,7 +192,7 @@ class Keeper:
             if now[0] < since[0] + self._turn(task) or now[1] < since[1] + task.after_seconds:
                 continue
             if await self._is_mined(task):
-                # The node that was asked does not show it yet.
+                # The transaction is mined, but a lagging node does not show its effect yet.
                 continue
             spent = await self._spent_wei()
             if spent >= self._settings.day_wei:

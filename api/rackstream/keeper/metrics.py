@@ -20,7 +20,6 @@ class Metrics(SendingMetrics):
         self._gas = self._summary("rackstream_keeper_gas", "Gas of mined transactions.", "task")
 
     def budget(self, spent_wei: int, limit_wei: int) -> None:
-        """Record the fees of the last 24 hours, and their limit."""
         self._spent.set(spent_wei)
         self._budget.set(limit_wei)
 

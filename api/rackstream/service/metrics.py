@@ -42,7 +42,6 @@ class ServiceMetrics:
         )
 
     def text(self) -> bytes:
-        """Render all metrics in Prometheus' text format."""
         return generate_latest(self.registry)
 
     def watch_chain(self, providers: Providers) -> None:

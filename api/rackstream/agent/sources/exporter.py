@@ -28,7 +28,7 @@ _SHOWN_CHARS = 300
 
 
 class Unit(NamedTuple):
-    """A metric is multiplied by `scale` and capped at `highest` to give a value of a Reading."""
+    """A metric's conversion for a Reading: multiply by `scale`, and cap at `highest`."""
 
     scale: Decimal
     highest: int

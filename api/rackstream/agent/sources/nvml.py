@@ -45,8 +45,7 @@ _RESET_REQUIRED = 16
 
 @dataclass(slots=True)
 class _GpuHistory:
-    """The state of a GPU that survives closing NVML. `xid` is an error that was not reported
-    yet."""
+    """A GPU's state that survives closing NVML. `xid` is an error not yet reported."""
 
     needs_power: bool = False
     xid: int = 0

@@ -39,7 +39,7 @@ The agent reports them as `RESET_NEEDED`."""
 
 _NVLINK_XIDS: Final = frozenset({144, 145, 146, 149})
 """Errors of NVLink 5 that are fatal with some subcodes, which no source shows. The driver's
-recovery action decides; without it, they count."""
+recovery action decides whether the GPU is down. If that is unknown, the GPU counts as down."""
 
 _CONTAINED_XID: Final = 94
 """A contained memory error. It raises the count of uncorrectable errors, but needs no reset."""
@@ -77,7 +77,7 @@ class Vitals:
 
 @dataclass(frozen=True, slots=True)
 class _Memory:
-    """The facts about a GPU that its next reading does not repeat.
+    """A GPU's past faults and NVLinks, kept because later readings do not show them.
 
     Attributes:
         held_xid: The gravest code since the last reset, among those that only a reset clears.

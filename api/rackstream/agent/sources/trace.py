@@ -31,7 +31,7 @@ class TraceSource:
             return None
         following = self._replay.next_after(self._through_ms)
         if following is None or following > now_ms:
-            # Declare any period without samples at once: after the end of the trace it can be
+            # Skip a period without samples in one step: after the end of the trace it can be
             # years.
             self._through_ms = now_ms
             return Collected([], now_ms)

@@ -235,8 +235,8 @@ class Waterfall(Contract):
         return tuple(TrancheState(*row) for row in zip(*columns, strict=True))
 
     async def operator_due_usd6(self, cluster_id: int, *, block: At = "latest") -> tuple[int, int]:
-        """The final running cost, rounded down, and that plus the maximum cost since, rounded
-        up."""
+        """Two amounts: the running cost of final hours, rounded down; and that cost plus the
+        maximum cost of all later hours, rounded up."""
         final_down, due_up = await self.read_all("operatorDueUsd6", cluster_id, block=block)
         return final_down, due_up
 

@@ -26,7 +26,7 @@ _METADATA_BYTES: Final = 53
 
 @dataclass(frozen=True)
 class DeployedReleases:
-    """`current` returns the newest contracts, which may belong to no finished release."""
+    """Finds each contract's release. `current` returns the newest one, possibly unfinished."""
 
     deployment: Deployment
     current: Callable[[], Release] = contract_releases.newest
@@ -118,6 +118,6 @@ class DeployedReleases:
             hashes = {name: code.source_hash for name, code in release.contracts.items()}
             return sum(hashes.get(name_in(key)) == unnamed[key].source_hash for key in unnamed)
 
-        # On a tie the oldest release wins: records without release names are older than the second.
+        # On a tie the oldest release wins, because only the first release's records lack names.
         finished = [contract_releases.load(name) for name in contract_releases.finished()]
         return max([*finished, self.current()], key=recognised)

@@ -3,7 +3,7 @@
 The file is the deployment record with a list `services` of signed announcements. The server is
 not trusted:
 
-1. An announcement counts only while the chain gives its signer that job: a key in the set of
+1. An announcement is valid only while its signer has the role on chain: a key in the set of
    reporters, the operator of the gateway's cluster, or a KYC provider.
 2. It is stored, and only one with a higher number replaces it. So a server that hides or replays
    entries changes nothing for those who have seen them.
@@ -67,10 +67,10 @@ def file_url(url: str) -> str:
 
 
 class Directory:
-    """The announcements of one platform. All processes of a user share the stored ones.
+    """The signed service URLs of one platform, stored for all processes of a user.
 
-    `members` are the keys in the set of reporters. `reporter_urls` is updated in place. Until the
-    chain was asked, it has all stored URLs.
+    `members` are the keys in the reporter set. `reporter_urls` is updated in place. Before the
+    first refresh, it has all stored URLs.
     """
 
     def __init__(self, client: ChainClient, oracle: Address, url: str | None = None) -> None:
@@ -84,14 +84,16 @@ class Directory:
         self.reporter_urls = list(dict.fromkeys(self.reporters.values()))
 
     def stored(self, service: Service | None = None) -> list[Announcement]:
-        """The newest accepted announcements. Their signers may have lost their job since."""
+        """The newest accepted announcements. Their signers may have lost their role since."""
         with suppress(OSError, InvalidInput):
             self._keep(self._parse(self._path.read_bytes()))
         return [entry for entry in self._known.values() if service in (None, entry.service)]
 
     async def current(self, service: Service) -> list[Announcement]:
-        """Read the platform file, and return the announcements that count now. If the server does
-        not answer, the stored ones are used. Raises the chain's errors."""
+        """Read the platform file, and return the announcements that are valid now.
+
+        If the server does not answer, the stored ones are used. Raises the chain's errors.
+        """
         with suppress(PeerUnavailable):
             await self._download()
         new = [

@@ -8,8 +8,8 @@ A record from the network proves nothing by itself: its hashes come with it. The
    contract was created from the code of a release (`verification.py`).
 4. Keep a verified copy in the user's data folder.
 
-Anybody can deploy the same contracts. That these are the right ones rests on the URL, so the first
-use shows an address to compare.
+Anybody can deploy the same contracts. Only the URL vouches that these are the right ones, so the
+first use shows an address to compare.
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ _OUTPUTS: Final = {"*": {"*": ["abi", "evm.bytecode", "evm.deployedBytecode", "m
 
 @dataclass(frozen=True)
 class ReleaseSources:
-    """`compiler_version` has the form `0.8.37+commit.f401782d`."""
+    """The compiler's input for a release, and a version such as `0.8.37+commit.f401782d`."""
 
     compiler_version: str
     standard_input: Mapping[str, Any]
@@ -41,7 +41,8 @@ class ReleaseSources:
         return str(path)
 
     def input_of(self, contract: str) -> dict[str, Any]:
-        """The standard JSON input of one contract. Explorers show all the files that they get."""
+        """The standard JSON input of one contract, without unrelated files for explorers to
+        show."""
         sources, settings = self.standard_input["sources"], self.standard_input["settings"]
         return _input_of([self.path_of(contract)], lambda path: sources[path]["content"], settings)
 

@@ -168,7 +168,6 @@ def created_address(deployer: Address, nonce: int) -> Address:
 
 
 def hash_of(code: bytes) -> str:
-    """Hash code, in the hex format of deployment records."""
     return to_hex(keccak256(code))
 
 

@@ -64,8 +64,9 @@ async def database(
     is_running: bool,
     content: Callable[[ChainClient, Database], AsyncIterator[Finding]] | None = None,
 ) -> AsyncIterator[Finding]:
-    """Check the database. `client` is None if the chain cannot be reached. `content` checks the
-    data in its tables.
+    """Check the database, and call `content` to check its data.
+
+    `client` is None if the chain cannot be reached.
     """
     if settings.database_url is None:
         yield _own_server(settings.data_dir, settings.prefix)

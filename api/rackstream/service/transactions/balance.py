@@ -38,8 +38,7 @@ _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
-"""A service with gas for fewer days is not ready, because nodes demand more than the actual
-cost."""
+"""With gas for fewer days, a service is not ready: nodes demand more than the actual cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0
@@ -75,7 +74,6 @@ class Forecast:
 
     @property
     def days(self) -> float:
-        """The number of days that the balance lasts."""
         return self.balance_wei / self.day_wei if self.day_wei else inf
 
     @property

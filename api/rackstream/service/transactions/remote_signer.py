@@ -123,12 +123,12 @@ class RemoteSigner:
         return self._unreachable or self._refusal
 
     async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:
-        """Raises SignerUnavailable, SignerRefused or SignerUntrue."""
+        """Sign a typed message. Raises SignerUnavailable, SignerRefused or SignerUntrue."""
         with self._track_failure(is_signing=True) if affects_health else nullcontext():
             return await self._sign(message)
 
     async def sign_transaction(self, transaction: Transaction) -> SignedTransaction:
-        """Raises SignerUnavailable, SignerRefused or SignerUntrue."""
+        """Sign a transaction. Raises SignerUnavailable, SignerRefused or SignerUntrue."""
         with self._track_failure(is_signing=True):
             answer = await self._call("eth_signTransaction", [transaction.request(self.address)])
             # Geth returns the fields in addition to the bytes.
@@ -137,7 +137,7 @@ class RemoteSigner:
                 return require_signed(transaction, _parse_bytes(raw), self.address)
 
     async def check(self) -> None:
-        """Raises SignerUnavailable, or SignerRefused if it has no such account."""
+        """Check the signer. Raises SignerUnavailable, or SignerRefused if it lacks the account."""
         with self._track_failure(is_signing=False):
             accounts = await self._call("eth_accounts", [])
             listed = accounts if isinstance(accounts, list) else []
@@ -145,7 +145,6 @@ class RemoteSigner:
                 raise SignerRefused(self._host, f"it has no account {self.address}")
 
     async def close(self) -> None:
-        """Close the connections."""
         await self._http.aclose()
 
     async def _sign(self, message: TypedMessage) -> Signature:
@@ -258,7 +257,6 @@ def _refuse_password() -> str:
 
 
 def _parse_bytes(value: object) -> bytes:
-    """Raises Malformed."""
     size = (len(value) - 2) // 2 if isinstance(value, str) else 0
     return parse_hex(value, "transaction", size)
 

@@ -67,7 +67,8 @@ class Call:
     to: Address
     data: bytes
     is_once: bool = False
-    """Whether the call would succeed twice. If so, it is signed again only after a failure."""
+    """Set if repeating the call would repeat its effect. It is then re-signed only after
+    failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +90,8 @@ class _Waiting:
 class Sender:
     """The only sender of an account's transactions.
 
-    `account` pays. `max_fee_per_gas` is in wei; at higher prices, transactions wait. `turn`
-    excludes the senders of other processes. `on_unpaid` is called if the account lacks coins.
+    `max_fee_per_gas` is in wei; at higher prices, transactions wait. `turn` returns a lock shared
+    with other processes' senders. `on_unpaid` is called if the account lacks coins.
     """
 
     account: SigningAccount
@@ -148,9 +149,10 @@ class Sender:
         return last is not None and last >= await self.client.settled_nonce(self.account.address)
 
     def _current(self, signed: Sequence[StoredTransaction]) -> StoredTransaction:
-        """The transaction with this nonce that was sent last; after a restart, the newest.
+        """The last transaction sent with this nonce, or after a restart the last one stored.
 
-        It need not be the newest: signing again at an earlier price gives the earlier bytes.
+        The two can differ, because signing again at an earlier price reproduces an earlier
+        transaction.
         """
         waiting = self._waiting
         return next((tx for tx in signed if waiting and tx.hash == waiting.hash), signed[-1])

@@ -28,6 +28,5 @@ def anthropic_status(status: int) -> int:
 
 
 def anthropic_error(status: int, message: str) -> dict[str, object]:
-    """The error document for a response with this status."""
     kind = _TYPES.get(status, "api_error" if status >= 500 else "invalid_request_error")
     return {"type": "error", "error": {"type": kind, "message": message}}

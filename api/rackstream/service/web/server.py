@@ -32,8 +32,8 @@ _log = structlog.get_logger(__name__)
 PATIENCE_SECONDS: Final = 30.0
 
 _IDLE_PART: Final = 5 / 6
-"""An idle connection is closed after this fraction of the time limit. That is well above the 5 s
-after which HTTP clients drop theirs, so it rarely meets a new request."""
+"""An idle connection is closed after this fraction of the time limit. HTTP clients close idle
+connections much sooner, after 5 s, so a new request rarely meets a closing connection."""
 
 CLOSED: Final = "rackstream_closed"
 """The scope's key of a future that is done when the connection is closed."""
