@@ -346,9 +346,8 @@ async def _manifests(
 
 
 async def _gpu_sets(registry: ClusterRegistry, number: int, epoch: Epoch) -> dict[Digest, str]:
-    """The roots of a cluster's GPU sets, current and scheduled, with a text for each. A set without
-    GPUs has no manifest.
-    """
+    """Map the roots of a cluster's current and scheduled GPU sets to labels for findings. Empty
+    sets are omitted, because they have no manifest."""
     spec, _ = await registry.spec_at(number, epoch)
     texts = {Digest(spec.gpu_set_root): str(number)}
     scheduled = await registry.scheduled_spec(number)

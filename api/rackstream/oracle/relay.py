@@ -51,7 +51,7 @@ class Relay:
         self._has_batches = asyncio.Event()
 
     async def submit(self, body: bytes) -> Answer:
-        """The reporter's answer to a batch. Raises Overloaded."""
+        """Queue a batch for forwarding, and return the reporter's answer. Raises Overloaded."""
         with self._waiting(body):
             answer: asyncio.Future[Answer] = asyncio.Future()
             # In valid JSON, a line break is white space. An empty line would not be counted.
@@ -60,7 +60,7 @@ class Relay:
             return await answer
 
     async def forward(self, method: str, target: str, body: bytes = b"") -> Response:
-        """The reporter's answer; `target` starts with a slash. Raises Overloaded or Unavailable."""
+        """Forward a request to the reporter's path `target`. Raises Overloaded or Unavailable."""
         try:
             with self._waiting(body):
                 answer = await self._client.request(method, self._reporter + target, content=body)

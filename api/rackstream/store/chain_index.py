@@ -242,8 +242,9 @@ class ChainIndexStore:
         return int(income or 0), int(capital or 0)
 
     async def any_account(self, near: bytes) -> tuple[ClusterId, Earner] | None:
-        """The account of the first owner at or after the address `near`, wrapping around; None if
-        there are no accounts. Random bytes give a random account."""
+        """Return an account of the first owner whose address is at least `near`, or else of the
+        lowest owner. Return None if there are no accounts. A random `near` gives a random
+        account."""
         query = (
             "select cluster_id, owner, payee from income_accounts where until_block is null"
             " and owner = (select owner from income_accounts where until_block is null"
@@ -362,7 +363,7 @@ async def _forget_position(connection: AsyncConnection, number: int) -> None:
 
 
 async def _supersede(connection: AsyncConnection, batch: IndexBatch) -> None:
-    """Close the newest rows of accounts that the batch changes."""
+    """Set `until_block` in the current row of each account that the batch changes."""
     keys = list(batch.accounts)
     await connection.execute(
         text(_SUPERSEDE),

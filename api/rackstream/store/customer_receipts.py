@@ -92,8 +92,8 @@ class CustomerReceipts:
     async def newest(
         self, payer: Address, key: Address | None, limit: int, before: bytes | None = None
     ) -> list[ListedReceipt]:
-        """Return up to `limit` receipts of a payer, newest first: those of one key, or all if `key`
-        is None. With `before`, those older than this receipt.
+        """Return up to `limit` receipts of a payer, newest first. If `key` is given, list only that
+        key's receipts. If `before` is given, start after the receipt with that id.
 
         Raises NotFound if `before` is not one of these receipts.
         """
@@ -137,9 +137,8 @@ class DailySpending:
         self._after: int | None = None
 
     async def read(self, payer: Address, key: Address | None, since: int) -> list[Spending]:
-        """The spending of one key, or of all if `key` is None, from the day of the Unix time
-        `since` on. The newest day is first.
-        """
+        """Return a payer's daily spending, newest first, from the day that contains the Unix time
+        `since`. If `key` is given, count only that key's spending."""
         values = {
             **_whose(payer, key),
             "nobody": address_bytes(NOBODY),

@@ -157,10 +157,9 @@ class Database:
             return await connection.execute(query, values)
 
     async def rows(self, query: Select[*tuple[Any, ...]], **values: object) -> list[Any]:
-        """The result of a frequent query, as named tuples. `query` must be a constant with a
-        `bindparam` for each value. It is compiled once and bypasses SQLAlchemy, which would take
-        most of the time.
-        """
+        """Run a frequent query, and return its rows as named tuples. `query` must be a constant
+        with a `bindparam` for each value. It is compiled once and then sent directly to psycopg,
+        because SQLAlchemy's overhead would take most of the time."""
         sql, constants = _compiled(query)
         async with self.reading() as connection:
             raw = cast(

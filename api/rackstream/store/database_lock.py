@@ -273,8 +273,8 @@ class SharedLock(DatabaseLock):
 
 
 async def fence_absent(transaction: WatchedConnection, process_id: int) -> bool:
-    """Stop an absent process from writing, and from retaking its `SharedLock` until the transaction
-    ends. A process is absent if it does not hold that lock. Returns whether it was absent."""
+    """Return False if the process holds its `SharedLock`. Otherwise stop its writes and return
+    True. The process cannot reacquire the lock until `transaction` ends."""
     query = "select pg_try_advisory_xact_lock(%s, %s)"
     if not await transaction.scalar(query, _PRESENCE_CLASS, process_id):
         return False

@@ -141,9 +141,8 @@ class EmbeddedPostgres:
 
 @contextmanager
 def database_of(given: str | None, data_dir: Path, name: str) -> Iterator[str]:
-    """The address of a service's database: `given`, or else the database `name` in an embedded
-    server in `data_dir`, which runs until the context ends.
-    """
+    """Yield the URL of a service's database: `given`, if it is set. Otherwise run an embedded
+    server in `data_dir` until the context ends, and yield the URL of its database `name`."""
     if given is not None:
         yield given
         return

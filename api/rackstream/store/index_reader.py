@@ -178,9 +178,8 @@ class IndexSnapshot:
         return self._families[account]
 
     async def accounts_at(self, account: Address, seconds: Sequence[int]) -> list[IndexedAccount]:
-        """The state of an account at the end of each Unix second, in each share that it ever had
-        or that earned for it. Includes lost wallets whose income it has received.
-        """
+        """Return an account's state in each of its clusters at the end of each Unix second. This
+        includes income assigned to it, and lost wallets whose income it has received."""
         clusters, accounts = await self._family(account)
         if not clusters:
             return []
@@ -250,8 +249,8 @@ class IndexSnapshot:
     async def latest_events(
         self, cluster_id: ClusterId, topics: Sequence[bytes], block: int, among: int
     ) -> list[tuple[int, bytes, bytes, bytes]]:
-        """Time, transaction, topics and data of the events with these first topics, newest first.
-        Only the blocks of the cluster's last `among` events are searched."""
+        """Find a cluster's events whose first topic is in `topics`, newest first. Return each one's
+        time, transaction, topics and data. Searches only the blocks of the last `among` events."""
         rows = await self._rows(
             "select mined_at, tx_hash, topics, data from chain_events"
             " join chain_blocks on number = block_number"

@@ -198,7 +198,7 @@ class JournalStore:
         return {(channel.payer, channel.key): channel for channel in found}
 
     async def close_open(self, live: Collection[bytes] = ()) -> None:
-        """Close the partitions' open receipts except `live`, those of responses in progress."""
+        """Close the open receipts of this process's partitions, except the ids in `live`."""
         async with self._database.settled() as connection:
             await connection.execute(
                 _CLOSE,

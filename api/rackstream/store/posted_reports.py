@@ -37,9 +37,8 @@ class PostedReport:
 
 @dataclass(frozen=True, slots=True)
 class CountedEpoch:
-    """A cluster's figures for an epoch, from the report with `root`; counted once `is_final`.
-    `is_held` means that a dispute prevents that.
-    """
+    """A cluster's figures for an epoch, from the report with `root`. They count once `is_final` is
+    set. `is_held` means that a dispute keeps them from becoming final."""
 
     cluster_id: ClusterId
     epoch: Epoch

@@ -88,9 +88,8 @@ class ProcessStore:
         )
 
     async def evict(self, process_id: int) -> bool:
-        """End a process's writes and free its partitions, unless it is present. Returns whether it
-        was absent.
-        """
+        """Stop the writes of a process that has lost its lock, and free its partitions. Return
+        False, and change nothing, if it still holds the lock."""
         async with self._database.writing() as connection:
             raw = cast(
                 "WatchedConnection", (await connection.get_raw_connection()).driver_connection

@@ -77,9 +77,8 @@ class PublishedBatchStore:
     async def newest(
         self, limit: int, before: tuple[BatchKind, int] | None = None
     ) -> list[BatchSummary]:
-        """Return up to `limit` batches, newest first, that were formed before the batch with this
-        kind and number. Raises NotFound if there is none.
-        """
+        """Return up to `limit` batches, newest first. If `before` (a kind and a number) is given,
+        list only older batches. Raises NotFound if `before` is unknown."""
         # Batches of the same millisecond are sorted by kind, then by number.
         place = _LAST, BatchKind.VOUCHERS, 0
         found = list[Row[*tuple[Any, ...]]]()

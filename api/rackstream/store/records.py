@@ -13,7 +13,7 @@ _Record = TypeVar("_Record", bound="DataclassInstance")
 
 
 def record_of(kind: type[_Record], row: object, /, **converted: object) -> _Record:
-    """Build a record from a row. `converted` has the fields that are not stored as they are."""
+    """Build a record from a row. Values in `converted` replace the columns of the same name."""
     names = (field.name for field in fields(kind) if field.name not in converted)
     return kind(**{name: getattr(row, name) for name in names}, **converted)
 

@@ -103,9 +103,9 @@ class TransactionStore:
         return await self._all(_SINCE, at_ms=at_ms)
 
     async def gas_used_since(self, at_ms: int) -> list[GasUse]:
-        """The gas of the mined transactions that were signed at this Unix millisecond or later, by
-        category: the part of `purpose` before the first `/`. The examples are the newest ones.
-        """
+        """Sum the gas of the mined transactions signed since `at_ms`, by category. A category is
+        the part of `purpose` before the first `/`. Each sum has its newest transaction as an
+        example."""
         is_counted = and_(
             transactions.c.created_at_ms >= at_ms, transactions.c.gas_used.is_not(None)
         )

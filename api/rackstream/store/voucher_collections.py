@@ -93,9 +93,9 @@ class CollectionStore:
         self._database = database
 
     async def due(self, limit: int) -> tuple[list[Due], list[Leaf]]:
-        """The uncollected charges of up to `limit` channels, largest first, and these channels'
-        closed receipts that belong to no collection. Both are read from one snapshot.
-        """
+        """Return the uncollected charges of up to `limit` channels, largest first. Also return
+        these channels' closed receipts that are in no collection yet. Both come from one
+        snapshot."""
         async with self._database.snapshot() as connection:
             dues = [_due(row) for row in await connection.execute(_dues(limit))]
             channels_ = list({(due.payer, due.key): None for due in dues})

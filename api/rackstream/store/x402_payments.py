@@ -77,10 +77,10 @@ class BatchState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class AcceptedPayment:
-    """An accepted payment.
+    """An accepted payment. `cluster_id` is None if it is not for a cluster of this gateway.
 
-    `cluster_id` is None if it is not for a cluster of this gateway. `schedule` sets `model_id`. Up
-    to `from_block` the authorisation was not used on chain.
+    `model_id` is set when the settlement is scheduled. `from_block` is a block at which the
+    authorisation was still unused.
     """
 
     payment: ExactPayment
@@ -376,7 +376,7 @@ class ExactPaymentStore:
         root: Digest | None = None,
         leaves: Collection[Digest] = (),
     ) -> None:
-        """Update a batch's state, with its settled entries or its next call."""
+        """Set a batch's state. Also store `entries`, or the next call and its leaves, if given."""
         values: dict[str, Any] = {"state": state}
         if entries:
             values["entries"] = pack_words(entries)

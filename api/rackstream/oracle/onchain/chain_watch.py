@@ -35,7 +35,7 @@ class ChainSnapshot:
 
 
 class ChainWatch:
-    """Keeps the newest snapshot. `run` refreshes it periodically, `refresh` immediately."""
+    """Caches the newest snapshot. `run` refreshes it periodically; `refresh` does so at once."""
 
     def __init__(
         self, client: ChainClient, oracle: MetricsOracle, registry: ClusterRegistry

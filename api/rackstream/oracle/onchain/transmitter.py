@@ -81,7 +81,7 @@ class Transmitter:
                 continue
 
     async def run_once(self) -> None:
-        """Advance the first transaction that is due."""
+        """Work on posting the oldest due report. If none is due, work on finalizing figures."""
         self._is_idle = False
         await self.sender.record_outcomes()
         unsettled = await self.agreements.unsettled()

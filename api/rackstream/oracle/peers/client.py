@@ -82,8 +82,8 @@ class Peer:
     async def shard_roots(
         self, clusters: Collection[ClusterId], epoch: Epoch
     ) -> dict[ClusterId, dict[int, Digest]]:
-        """The roots of the shards as the peer would propose them, for the clusters whose report it
-        expects. `clusters`: at most MAX_CLUSTERS_ASKED."""
+        """Request the shard roots that the peer would propose, for at most MAX_CLUSTERS_ASKED
+        clusters. The peer omits clusters whose report is not due."""
         answer = await self._json(
             f"/v1/peer/epochs/{epoch}/shards", {"clusterId": [str(cluster) for cluster in clusters]}
         )
@@ -246,7 +246,7 @@ def _lines(answer: bytes) -> list[bytes]:
 def connect(
     urls: Mapping[Address, str], own: Address, timeout_seconds: float
 ) -> tuple[httpx.AsyncClient, dict[Address, Peer]]:
-    """An HTTP client, which the caller closes, and the peers by address."""
+    """Create an HTTP client. Return it and the peers by address. The caller must close it."""
     client = httpx.AsyncClient(
         verify=tls_context(), timeout=timeout_seconds, follow_redirects=False
     )

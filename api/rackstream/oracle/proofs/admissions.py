@@ -63,7 +63,7 @@ class Admissions:
         shard: int,
         selection: Selection | None = None,
     ) -> Admission | None:
-        """A shard's admission, from the selected proofs or from all. None if every GPU counts."""
+        """Decide which GPUs of a shard count. Return None if the cluster needs no proofs."""
         if not await self.are_needed(cluster_id, epoch):
             return None
         selection = selection or _ALL

@@ -68,7 +68,7 @@ class Runner(Protocol):
 
 
 class Need(NamedTuple):
-    """Whether a cluster must send proofs for an hour, and over how long its agents spread them."""
+    """Whether a cluster needs proofs for an hour, and the period over which agents send them."""
 
     is_needed: bool
     spread_ms: int
@@ -132,7 +132,7 @@ class ProofIntake:
             self._waiting -= 1
 
     async def accept_from_peer(self, body: bytes) -> JudgedProof:
-        """Accept a proof that a peer passed on. Raises the same errors as `submit`."""
+        """Accept a proof that a peer forwarded. Raises the same errors as `submit`."""
         return await self._accept(body, is_from_peer=True)
 
     async def _accept(self, body: bytes, *, is_from_peer: bool) -> JudgedProof:
@@ -192,7 +192,8 @@ class ProofIntake:
 def _examine(
     body: bytes, own: Proof, family: str, domain: Eip712Domain, certified: Mapping[bytes, Chip]
 ) -> tuple[list[Verdict], dict[bytes, Chip], bytes]:
-    """A worker's job: judge the reports in `own`, and compress the whole proof as one line."""
+    """Verify the reports in `own`, the part of the proof that covers the agent's GPUs. Return the
+    verdicts, the newly certified chips, and the whole proof as one compressed line."""
     import zstandard
 
     is_line = body.isascii() and body.splitlines() == [body]

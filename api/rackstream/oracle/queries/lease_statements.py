@@ -60,7 +60,7 @@ class LeaseStatements:
         self._reading, self._measuring, self._signing = (asyncio.Lock() for _ in range(3))
 
     async def sign(self, lease_id: int, until_epoch: int) -> tuple[LeaseStatement, Signature]:
-        """The statement of as many unsettled hours before `until_epoch` as possible.
+        """Build and sign a statement for as many unsettled hours before `until_epoch` as possible.
 
         Raises NotFound and its subclasses UnknownLease and NothingToState, Unavailable or
         ChainError.
@@ -115,8 +115,8 @@ class LeaseStatements:
                     break
 
     async def _book(self) -> tuple[LeaseBook, Epoch]:
-        """Return the current book of leases, and its hour. Data of earlier hours no longer
-        changes."""
+        """Read the leases at the newest block, and return them with that block's epoch. Lease data
+        for earlier epochs no longer changes."""
         async with self._reading:
             block = self.watch.snapshot.block
             book = await self.watch.once_per_block("leases", lambda: self.reader.book(block.number))

@@ -197,10 +197,8 @@ class ReportQueries:
     async def _ends(
         self, cluster_id: ClusterId, epoch: Epoch, series: Sequence[Sample]
     ) -> list[Sample]:
-        """A GPU's first and last sample in the epoch and in service.
-
-        The energy between the two was used in this epoch.
-        """
+        """Return the first and last sample of `series` taken in the epoch while the GPU was in
+        service. The difference of their energy counters was therefore used in this epoch."""
         roster = await self.manifests.roster(cluster_id, epoch)
         gpu = roster.find(series[0].gpu) if series else None
         start_ms, end_ms = epoch_window_ms(epoch)
@@ -253,7 +251,7 @@ class ReportQueries:
 
 
 def _part(proposal: Proposal, cluster_id: ClusterId) -> ClusterProposal | None:
-    """A cluster's part; None if the report has its figures, but not its leaf in the tree."""
+    """Find a cluster's part of a proposal; None if the cluster has no leaf in the Merkle tree."""
     return next((part for part in proposal.clusters if part.cluster_id == cluster_id), None)
 
 

@@ -105,8 +105,7 @@ class TimeSeries:
     async def _parts(
         self, cluster_id: ClusterId, start: int, end: int, uses_sums: bool
     ) -> list[_Part]:
-        """The period divided by epochs: each has one GPU set, specification and version of the
-        rules."""
+        """Split the period at epoch boundaries, where GPUs, specification and rules can change."""
         first, last = epoch_at_ms(start * 1_000), epoch_at_ms(end * 1_000 - 1)
         sums = await self.closed_shards.sums(cluster_id, first, last) if uses_sums else {}
         parts: list[_Part] = []
@@ -144,7 +143,7 @@ class TimeSeries:
     async def _batches(
         self, cluster_id: ClusterId, parts: Sequence[_Part], step: int, by_gpu: bool
     ) -> list[StoredBatches]:
-        """The batches of the parts without sums. Raises Oversized."""
+        """Load the batches for the parts that have no stored sums. Raises Oversized."""
         windows, work = [], 0
         for has_sums, group in groupby(parts, lambda part: part.periods is not None):
             if not has_sums:

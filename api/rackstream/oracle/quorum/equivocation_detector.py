@@ -139,8 +139,8 @@ class EquivocationDetector:
             )
 
     def _signer_of(self, report: SignedReport) -> Address | None:
-        """The current reporter that signed it; None if there is none, or if no honest reporter
-        would sign this report."""
+        """Recover the report's signer. Return None if it is not a current reporter, or if the
+        report's reporter set, epoch, round or number of clusters is out of range."""
         snapshot, now = self.watch.snapshot, self.clock.now()
         age = epoch_at(now) - report.epoch
         if (

@@ -173,8 +173,8 @@ class Proposer:
     async def _is_closed(
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> bool:
-        """Whether the epoch is closed. If only missing batches keep it open, ask the peers for
-        them, once per round."""
+        """Return whether the epoch is closed. If all agents have declared it complete but batches
+        are missing, first request those batches from the peers, at most once per round."""
         batches = self.epoch_batches
         if await batches.are_closed(clusters, epoch):
             return True
@@ -237,7 +237,7 @@ class Proposer:
     async def _collect(
         self, snapshot: ChainSnapshot, proposal: Proposal, own: Signature, needed: int
     ) -> dict[Address, Signature]:
-        """The peers' signatures: returns when there are `needed` of them or all peers answered."""
+        """Request the peers' signatures. Return them once `needed` peers sign or all answer."""
         body = proposal.signed_json(own, self.schedule.version_at(proposal.epoch))
         requests = [
             asyncio.create_task(self._request_signature(peer, body, proposal.report))

@@ -109,7 +109,7 @@ class ReportSigner:
     async def restore_closed(
         self, reporter_set_id: int, next_epochs: dict[ClusterId, Epoch]
     ) -> None:
-        """Close the epochs with promised reports that are not on chain yet, after a start.
+        """After a start, reject new samples for epochs whose promised reports are not on chain yet.
 
         This includes promises for the previous reporter set: the chain still accepts its reports.
         """

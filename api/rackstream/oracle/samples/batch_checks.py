@@ -49,8 +49,8 @@ class ChainChecks:
             raise InTheFuture("atMs", latest, limit)
 
     async def check_registered(self, batch: PackedBatch) -> tuple[int, int]:
-        """Check that the agent is registered for the batch's GPUs. Returns the numbers of its GPUs
-        and of the cluster's.
+        """Check that the agent is registered for the batch's GPUs. Return the agent's GPU count and
+        the cluster's GPU count.
 
         Raises UnknownGpu, WrongAgent, InvalidInput, UnknownCluster or Unavailable.
         """

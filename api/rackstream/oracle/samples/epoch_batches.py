@@ -40,11 +40,11 @@ class EpochBatches:
     async def undeclared(
         self, clusters: Collection[ClusterId], epoch: Epoch, gapless_from_ms: int | None = None
     ) -> dict[ClusterId, frozenset[bytes]]:
-        """The agents that have a GPU in service and have not declared the epoch complete in any
-        stored batch, for the clusters that have such agents, ascending.
+        """Find the agents that have a GPU in service but have not declared the epoch complete.
+        Return them by cluster, in ascending order. Clusters without such agents are omitted.
 
-        This is enough to validate a proposal: the proposer must fill gaps, and a validator finds
-        the batches that it left out.
+        By default, gaps in an agent's batches are ignored. That is enough to validate a proposal,
+        because the proposer must fill gaps, and a validator detects omitted batches.
         """
         declared = await self._store.declared(clusters, epoch_end(epoch) * 1_000, gapless_from_ms)
         return {

@@ -299,7 +299,7 @@ class Ingest:
 
 
 def _count_load(batch: PackedBatch, agent: AgentState, gpus: int) -> Overloaded | None:
-    """Add the batch to the agent's load, unless that is at its limit."""
+    """Count the batch towards the agent's limit per epoch. Return Overloaded if it was reached."""
     epoch = epoch_at_ms(max(batch.through_ms, batch.last_at_ms))
     if epoch > agent.epoch:
         agent.epoch, agent.load = epoch, 0

@@ -42,7 +42,7 @@ _MAX_KEPT: Final = 256
 _PARALLEL_DOWNLOADS: Final = 8
 
 _Key = tuple[ClusterId, Epoch, frozenset[Digest], int]
-"""The cache key includes the GPU count, because a manifest that was treated as lost may arrive."""
+"""A cache key. It includes the GPU count, which changes if a manifest treated as lost arrives."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,8 +213,8 @@ class ListedEvidence:
 
 
 async def _batches_of(peer: Peer, clusters: Collection[ClusterId], epoch: Epoch) -> list[Digest]:
-    """The ids of the peer's batches. Stops at the first failed request: waiting more than once for
-    a peer that does not respond would take longer than the round."""
+    """Request the ids of the peer's batches. Stop at the first failure, because several timeouts
+    would take longer than the round."""
     ids: list[Digest] = []
     ordered = sorted(clusters)
     try:

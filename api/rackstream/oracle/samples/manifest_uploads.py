@@ -29,7 +29,7 @@ class Uploads:
         self._uploads: dict[tuple[ClusterId, Digest, int], _Upload] = {}
 
     def add(self, root: Digest, page: ProvenPage, now: int) -> list[GpuTable] | None:
-        """Keep a page of the manifest with `root`. Returns all pages if it was the last one."""
+        """Add a page to its upload. Return all pages once the upload is complete, else None."""
         self._uploads = {
             key: upload
             for key, upload in self._uploads.items()

@@ -59,7 +59,7 @@ _ASK_AGAIN_SECONDS: Final = 600
 
 
 class _Cache(Generic[_Gpus]):
-    """The GPUs of recently used manifests. Concurrent requests for a manifest share one load."""
+    """Caches the GPUs of recently used manifests. Concurrent requests load a manifest only once."""
 
     def __init__(self, max_gpus: int) -> None:
         self._max_gpus = max_gpus
@@ -116,7 +116,7 @@ class Manifests:
             return await self._add(cluster_id, table, roots), len(table)
 
     async def put_page(self, cluster_id: ClusterId, body: bytes) -> bool:
-        """Keep a page, and return whether the manifest is complete. Raises the errors of `put`."""
+        """Verify and add a page. Return whether the manifest is complete. Raises like `put`."""
         roots = await self.roots(cluster_id)
         page = await asyncio.to_thread(ProvenPage.parse, body)
         _require_cluster(page.cluster_id, cluster_id)
@@ -217,7 +217,7 @@ class Manifests:
         await self._add(cluster_id, table, [root])
 
     async def _add(self, cluster_id: ClusterId, table: GpuTable, roots: list[Digest]) -> Digest:
-        """Store a table if it has one of these roots."""
+        """Store and cache a manifest, and return its root. Raises unless the root is in `roots`."""
         root = await self._workers.run(len(table), table.checked_root)
         _require_root(root, roots)
         await self._store.add(cluster_id, root, table, self._clock.now_ms())

@@ -49,8 +49,8 @@ class ShardSums(NamedTuple):
 
 @dataclass(slots=True)
 class _Hour:
-    """Working state of one cluster's epoch. `own` caches each shard's result from all stored
-    batches, together with the counts of samples and proofs that show whether it is outdated."""
+    """Working state of one cluster's epoch. `own` caches the sums of each shard. Each entry also
+    has the shard's counts of samples and proofs: when they change, the sums are recomputed."""
 
     cluster_id: ClusterId
     epoch: Epoch
@@ -63,7 +63,7 @@ class _Hour:
 
 
 def jobs_of(shards: Sequence[int], gpus: int) -> Iterator[Sequence[int]]:
-    """The shards of a cluster with this many GPUs, divided into jobs."""
+    """Divide `shards` into jobs of about LARGE_GPUS GPUs. `gpus` is the cluster's GPU count."""
     size = max(1, SHARDS * LARGE_GPUS // max(gpus, 1))
     return (shards[at : at + size] for at in range(0, len(shards), size))
 
@@ -85,7 +85,7 @@ class ShardCloser:
         self._serving = asyncio.Lock()
 
     async def own(self, cluster_id: ClusterId, epoch: Epoch) -> dict[int, ShardSums]:
-        """Close all shards with GPUs, from all stored batches."""
+        """Close every shard that has GPUs, using all stored batches. Return the sums by shard."""
         hour = await self._hour(cluster_id, epoch)
         start_ms, end_ms = epoch_window_ms(epoch)
         async with hour.turn:
@@ -110,7 +110,7 @@ class ShardCloser:
     async def add_up(
         self, cluster_id: ClusterId, epoch: Epoch, shards: Collection[ShardSums]
     ) -> Measured:
-        """The sums of a cluster's shards. They are stored as the epoch's metrics."""
+        """Add up the shards' sums, store them as the epoch's metrics, and return the total."""
         hour = await self._hour(cluster_id, epoch)
         periods = [total(shard.periods[number] for shard in shards) for number in range(PERIODS)]
         if periods != hour.stored_sums:
@@ -137,8 +137,7 @@ class ShardCloser:
     async def samples(
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, selection: Selection
     ) -> list[Sample]:
-        """The samples of the selected batches that cover this agent's GPUs, except unproven
-        GPUs."""
+        """Load the samples of this agent's GPUs from the selected batches. Omit unproven GPUs."""
         hour = await self._hour(cluster_id, epoch)
         async with self._serving:
             (stored,) = await self._load(hour, [agent[0]])

@@ -317,8 +317,8 @@ def _times_by_gpu(gpus: Roster, available_ms: bytes, wanted: Collection[GpuId]) 
 async def _roots_of(
     peer: Peer, clusters: Sequence[ClusterId], epoch: Epoch
 ) -> dict[ClusterId, dict[int, Digest]]:
-    """The roots of the peer's shards. Stops at the first failed request: waiting more than once for
-    a peer that does not respond would take longer than the round."""
+    """Request the peer's shard roots. Stop at the first failure, because several timeouts would
+    take longer than the round."""
     roots: dict[ClusterId, dict[int, Digest]] = {}
     try:
         for at in range(0, len(clusters), MAX_CLUSTERS_ASKED):

@@ -74,9 +74,9 @@ class Workers:
 
 
 def _keep_freed_memory() -> None:
-    """Let jobs reuse the memory of earlier ones; new pages would cost a fifth of a close.
+    """Make glibc reuse freed memory, since new pages cost a fifth of the time to close a shard.
 
-    glibc keeps up to twice the largest allocation below 32 MiB that a process has freed.
+    Freeing one block below 32 MiB makes glibc retain up to twice that much free memory.
     """
     bytes(31 * 1024 * 1024)
 

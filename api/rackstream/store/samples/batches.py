@@ -203,7 +203,7 @@ class BatchStore:
         return dict(await self._window(_COUNTS, from_ms, until_ms, cluster=cluster_id))
 
     async def progress(self, cluster_id: ClusterId, from_ms: int) -> dict[Address, Progress]:
-        """Each agent's `Sequences.progress`, except agents silent for hours before `from_ms`."""
+        """Return each agent's progress. Omit agents that were silent for hours before `from_ms`."""
         found = await self.progress_by_account(cluster_id, from_ms)
         return await asyncio.to_thread(lambda: {to_address(key): found[key] for key in found})
 
@@ -260,7 +260,7 @@ class BatchStore:
     async def oldest_unfolded(
         self, cluster_id: ClusterId, since_ms: int, until_ms: int
     ) -> int | None:
-        """The start of the oldest period with rows that `fold` would take, before `until_ms`."""
+        """Return the start of the oldest period before `until_ms` that has batches to fold."""
         query = f"select min(last_at_ms) from batches where {_FOLDABLE}"  # noqa: S608
         ((oldest,),) = await self._window(
             query, since_ms, until_ms, cluster=cluster_id, since=since_ms

@@ -17,7 +17,7 @@ from rackstream.store.tables.reporter import closed_shards, epoch_sums
 from rackstream.types import ClusterId, Digest, Epoch
 
 Part = Literal["node_roots", "batch_roots", "available_ms", "proof_ids"]
-"""A stored attribute of `ClosedShard`. `batch_roots` includes those of its `block_ids`."""
+"""The name of a stored `ClosedShard` attribute. `batch_roots` also covers the shard's blocks."""
 
 BATCH_ROOTS: Final = """(
     select coalesce(string_agg(roots, '' order by last_at_ms, id), '') from blocks

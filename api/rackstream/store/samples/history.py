@@ -110,8 +110,9 @@ class HistoryStore:
     async def replace_by_file(
         self, cluster_id: ClusterId, file: ArchivedShard, removable: int
     ) -> None:
-        """Record a file and drop its batches. `removable` must have been counted before they were
-        read for the file. Raises Conflict, and changes nothing, if another batch has arrived."""
+        """Record an archive file, and delete its batches from the database. `removable` is their
+        sample count, taken before the file was written. Raises Conflict, and changes nothing, if
+        the count has changed since."""
         values = self._values(cluster_id, file.epoch) | {"shard": file.shard}
         async with driver(self._database.writing()) as connection:
             await connection.execute(_LOCK_BLOCKS, values)

@@ -46,7 +46,7 @@ def upgrade() -> None:
 
 
 def _parts(data: bytes) -> dict[str, bytes]:
-    """Split an old block: one frame with three sizes, GPU ids, batch and sample columns."""
+    """Convert a block from the old format, one zstd frame, into the four new columns."""
     content = BytesIO(zstandard.decompress(data))
     batches, count, gpus = struct.unpack("<III", content.read(12))
     gpu_ids = content.read(32 * gpus)
