@@ -48,8 +48,8 @@ class OwnReceipt:
 def receipts(
     http: httpx.Client, terms: Terms, signer: Signer, payer: Address
 ) -> Iterator[OwnReceipt]:
-    """The receipts that `signer` may read at a gateway, newest first: all of the payer's if it is
-    the payer's key, otherwise those that this session key paid for.
+    """Yield the receipts that `signer` may read, newest first. The payer's own key reads all of the
+    payer's receipts. A session key reads only those that it paid for.
 
     Raises GatewayUnavailable if the gateway does not answer, or answers with invalid receipts.
     """

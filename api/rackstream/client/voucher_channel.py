@@ -54,7 +54,7 @@ from rackstream.types import SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 SCHEME: Final = "voucher"
 
 DEFAULT_STEP_USD6: Final = 50_000
-"""Five cents. A larger step means fewer repeated requests, but a gateway could steal it."""
+"""The amount promised in advance. More saves retries, but a dishonest gateway could take it."""
 
 _SPARE_USD6: Final = 1_000
 """A step stops this far below the limit, so that later vouchers can still be raised a little."""
@@ -88,10 +88,10 @@ class Terms:
 
     @classmethod
     def from_offers(cls, required: PaymentRequired) -> Terms:
-        """Read the terms from a gateway's offers.
+        """Read the terms from a gateway's offers. Raises OfferRefused or Malformed.
 
-        Only for session keys, which are authorised for one contract and gateway: vouchers with
-        other terms are worthless (see the README). Raises OfferRefused, Malformed.
+        This is safe only with a session key. Such a key is authorised for one contract and gateway,
+        so a voucher signed with false terms is worthless (see the README).
         """
         for offer in required.accepts:
             if offer.scheme == SCHEME:

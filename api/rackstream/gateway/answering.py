@@ -170,8 +170,8 @@ async def _payment(
 ) -> RequestPayment:
     """Accept the request's payment, or reuse an earlier charge.
 
-    A repeated request is free if the process ended after charging it and before answering. The
-    repeat of a broken stream is charged, because the first charge covered only what was sent.
+    A retry is free if the process ended between charging and answering the first attempt. A retry
+    of a broken stream is charged, because the first charge covered only what was sent.
     """
     receipt_id: bytes | None = None
     if claim is not None:

@@ -100,9 +100,9 @@ def create_app(
     if gateway.membership is not None:
         app.add_middleware(Forwarding, membership=gateway.membership)
     if cors_origins:
-        # Added last, so that it also covers responses of the rate limit, which does not count
-        # preflight requests. Any request header is allowed, because there are no cookies: OpenAI's
-        # clients add many, and x402's add `Access-Control-Expose-Headers`.
+        # Added last, so that the rate limiter's responses get CORS headers and preflight requests
+        # bypass it. Clients of OpenAI and x402 add many request headers. Allowing all of them is
+        # safe, because the gateway uses no cookies.
         app.add_middleware(
             CORSMiddleware,
             allow_origins=cors_origins,

@@ -67,9 +67,8 @@ VOUCHER_SCHEME: Final = "voucher"
 _MAX_NAME_CHARS: Final = 255
 
 _MAX_LOCK_ATTEMPTS: Final = 3
-"""The maximum number of times that a request waits for a lock. Other waiting requests may use up
-the locked amount.
-"""
+"""How many times a request tries to lock funds. It may need to retry, because concurrent requests
+can spend the locked funds first."""
 
 
 class PaymentNeeded(PaymentRefused):
@@ -197,7 +196,7 @@ class PaymentMethods:
         return await self._by_api_key(key, receipt_id)
 
     def _x402_condition(self, costs: Mapping[ClusterId, Cost]) -> str:
-        """Return the condition for an x402 offer if the request costs too little, or else ""."""
+        """Return a clause for the 402 message that states the x402 minimum; "" if it is met."""
         least = self.minimum_amounts.x402_usd6
         most = max(cost.offer_usd6 for cost in costs.values())
         if most >= least:
@@ -315,7 +314,7 @@ class PaymentMethods:
 
 
 def channel_payer(headers: Mapping[str, str]) -> Address | None:
-    """The payer whose channel a request names, unverified; None for other and invalid payments."""
+    """Return the unverified payer in a request's voucher or API key; None if there is none."""
     header = headers.get(PAYMENT_SIGNATURE_HEADER)
     try:
         if header is None:

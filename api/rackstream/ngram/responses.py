@@ -69,9 +69,9 @@ class Answer:
         return to_json({**self._head(prefix, name), "choices": [choice], "usage": self.usage})
 
     def events(self, *, includes_usage: bool) -> tuple[list[bytes], list[bytes]]:
-        """The answer as events.
+        """Encode the answer as server-sent events. Returns the text events and the closing events.
 
-        Returns: The events with text; and the final ones: finish reason, usage (optional), DONE.
+        The closing events are the finish reason, the usage if requested, and DONE.
         """
         prefix, _, name = _NAMES[self.kind]
         head = to_json(self._head(prefix, name))[:-1]

@@ -25,9 +25,8 @@ def receipt_of(stored: StoredReceipt) -> Receipt:
 
 @dataclass(frozen=True, slots=True)
 class ReceiptProof:
-    """The leaves under the Merkle root that covers a receipt, and the transaction that carried the
-    root; None until it is mined.
-    """
+    """The Merkle root and leaves of the batch that contains a receipt. `tx_hash` and `block_number`
+    are None until the batch is mined."""
 
     root: Digest
     leaves: Sequence[Digest]
@@ -48,9 +47,7 @@ class ExternalRefund:
 def receipt_shape(
     stored: StoredReceipt, proof: ReceiptProof | None, refund: ExternalRefund | None = None
 ) -> dict[str, Any]:
-    """A receipt with its signature, and either its Merkle proof, once its root is on chain, or its
-    refund.
-    """
+    """Return a receipt and its signature as JSON, with its Merkle proof or refund if given."""
     shape: dict[str, Any] = {
         "receipt": from_json(stored.content),
         "leaf": to_hex(stored.hash),

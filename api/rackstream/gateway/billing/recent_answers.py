@@ -26,7 +26,7 @@ KEPT_SECONDS: Final = 600
 """The time within which a request can be sent again. OpenAI's clients give up after ten minutes."""
 
 MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
-"""Longer streams are not kept."""
+"""Longer streams are not cached."""
 
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
@@ -36,8 +36,8 @@ _SERVED_SECONDS: Final = 3 * KEPT_SECONDS
 
 @dataclass(frozen=True, slots=True)
 class RequestName:
-    """Identifies a request that may be repeated, by the client's idempotency key and the payer's
-    key. `receipt_id` is derived from them, so that a repeat finds the first receipt."""
+    """Identifies a request across retries, by the payer's key and the idempotency key (`text`).
+    Every retry has the same `receipt_id`, so it finds the first attempt's receipt."""
 
     payer: Address
     key: Address
@@ -71,12 +71,12 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether this process has served, or is serving, a request with this receipt. The receipt
-        is compared, not the name, because one x402 payment can be sent under several names."""
+        """Whether this process has begun to serve a request with this receipt id. Comparing names
+        would not be enough: one x402 payment can be sent with several idempotency keys."""
         return self.name.receipt_id in self._answers.served
 
     def serve(self) -> None:
-        """Note that the request is being served with its own receipt."""
+        """Record that this receipt is now used, so that it cannot pay for a second answer."""
         self._is_served = True
         self._answers.add_served(self.name)
 
@@ -87,7 +87,7 @@ class Claim:
         self.release()
 
     def keep(self, body: bytes, content_type: str, headers: Mapping[str, str]) -> None:
-        """Keep the answer for the next request with this name."""
+        """Cache the answer, so that it can be replayed if the request is retried."""
         self._answers.add(self.name, RecentAnswer(self.request_hash, body, content_type, headers))
 
     async def keep_stream(
@@ -97,7 +97,7 @@ class Claim:
         headers: Mapping[str, str],
         sent_before: bytes = b"",
     ) -> AsyncGenerator[bytes]:
-        """Yield the pieces, and keep them once all were sent, if they are not too long."""
+        """Yield a stream's pieces. Cache the finished stream unless it exceeds MAX_STREAM_BYTES."""
         sent: bytearray | None = bytearray(sent_before)
         async for piece in pieces:
             if sent is not None:
@@ -167,13 +167,13 @@ class RecentAnswers:
             del self._turns[name]
 
     def find(self, name: RequestName) -> RecentAnswer | None:
-        """The answer to the request with this name, if it is still kept."""
+        """Return the cached answer to this request, or None."""
         self._forget()
         kept = self._answers.get(name)
         return None if kept is None else kept[1]
 
     def add(self, name: RequestName, answer: RecentAnswer) -> None:
-        """Keep an answer, unless it alone exceeds the size of the cache."""
+        """Cache an answer, unless it is larger than the whole cache."""
         if len(answer.body) <= self._max_bytes:
             if name in self._answers:
                 self._bytes -= len(self._answers.pop(name)[1].body)

@@ -62,7 +62,7 @@ class Balance:
         )
 
     def to_release(self, process: int, movable: Callable[[], Iterable[int]]) -> set[int]:
-        """Choose `movable` partitions that bring a process down to the mean, not below."""
+        """Choose `movable` partitions to release. The process's load stays at or above the mean."""
         excess, chosen = self._work[process] - self._mean, set[int]()
         if excess < max(self._tolerated, 1):
             return chosen

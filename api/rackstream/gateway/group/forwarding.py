@@ -1,8 +1,8 @@
-"""Passes each request on to the process that owns its payer, over a `link`.
+"""Forwards each request over a `link` to the process that owns its payer.
 
-A request is sent again only if the owner has certainly not served it: it could not be reached, or
-answered that it is not the owner. If the owner fails later, the client gets 503, or a stream that
-breaks off, as from a single process that is killed.
+A request is retried only if the owner certainly has not served it: the process was unreachable, or
+answered that it is not the owner. If the owner fails later, the client gets 503 or a broken stream,
+just as if a single-process gateway were killed.
 
 Unpaid requests go to the owner of LEAD, which also accepts x402 payments. That process made each
 offer, so it knows the offered price.

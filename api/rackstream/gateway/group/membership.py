@@ -84,7 +84,7 @@ class Membership:
 
     async def run(self) -> None:
         """Take steps until cancelled. Raises StoreUnavailable."""
-        # During a database outage, every process looked absent.
+        # Reset the absence timers: a database outage makes every process look absent.
         self._absent_since.clear()
         while True:
             await asyncio.sleep(STEP_SECONDS)
@@ -162,8 +162,9 @@ class Membership:
         payers = self.unfinished()
         if payers is None:
             return []
-        # Recent answers do not move with a partition, so a repeated request would be served again
-        # for free. Payers can provoke a move with their load, but they cannot add a process.
+        # Cached answers do not move with a partition, so the new owner would serve a retry for
+        # free. Payers could exploit that by causing load. So their partitions move only just after
+        # a process has joined, which payers cannot cause.
         if asyncio.get_running_loop().time() > self._joined_at + KEPT_SECONDS:
             payers = {*payers, *self.remembered()}
         idle = self.owned - {LEAD, *map(partition_of, payers)}

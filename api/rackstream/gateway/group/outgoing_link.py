@@ -42,7 +42,7 @@ class _Reply:
 
 
 class OutgoingLink(Link):
-    """Passes requests on to one other process."""
+    """Forwards requests to one other process."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -77,10 +77,10 @@ class OutgoingLink(Link):
         return not self._is_stopping and not self.transport.is_closing()
 
     async def forward(self, partition: int, scope: Scope, body: bytes, send: Send) -> bool:
-        """Pass a request on, and send its response for as long as the client is connected.
+        """Forward a request, and relay its response for as long as the client is connected.
 
-        Returns False if the other process is not the owner. Raises ServerDisconnected if it may
-        have served the request, but its response is incomplete.
+        Returns False if the other process is not the owner. Raises ServerDisconnected if the
+        response is incomplete; the request may then have been served.
         """
         number, reply, closed = next(self._numbers), _Reply(), scope[CLOSED]
         client = scope["client"][0] if scope.get("client") else "unknown"

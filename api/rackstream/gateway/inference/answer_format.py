@@ -38,7 +38,7 @@ class AnswerFormat(Protocol):
 
 
 class CompletionFormat:
-    """Passes the server's answer on, with the model's public name and the charged usage.
+    """Relays the server's answer, with the model's public name and the charged usage.
 
     Servers may report usage with every event. The customer gets it only on request, and only in the
     last event, because clients add up all usage that they receive.
@@ -89,7 +89,7 @@ def shown_error(error: BaseException) -> tuple[int, str, str]:
 
 
 def _charged(claimed: Mapping[str, Any], usage: Usage) -> dict[str, Any]:
-    """The server's usage with the numbers of the receipt. Embeddings have no output."""
+    """Return the server's usage object with its token counts replaced by the charged counts."""
     shown = {**claimed, "prompt_tokens": usage.input, "total_tokens": usage.input + usage.output}
     if "completion_tokens" in claimed or usage.output:
         shown["completion_tokens"] = usage.output

@@ -55,9 +55,8 @@ class AnswerLength(NamedTuple):
         return cls(min(SHORT_ANSWER_TOKENS, longest), longest)
 
     def cost(self, request: InferenceRequest, price: Price, lowest: Price) -> Cost:
-        """The request's cost at this price. `lowest` is the lowest price at which the request may
-        have been offered.
-        """
+        """Return the request's range of cost at `price`. `lowest` is the lowest recent price, at
+        which an earlier x402 offer may have been made."""
 
         def charge(price: Price, tokens: int) -> int:
             return price.charge_up_usd6(request.max_input, tokens * request.answers)

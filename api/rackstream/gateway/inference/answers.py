@@ -30,13 +30,13 @@ _LABELS: Final = frozenset({"id", "type", "index", "role"})
 # Statuses that blame the request. TGI uses 422 for all such errors.
 _REQUEST_ERRORS: Final = frozenset({400, 413, 422})
 
-# llama.cpp, and Ollama with it, reports these errors of the request with status 500. Others are
-# recognised by a second attempt (`Upstreams.post`).
+# llama.cpp and Ollama report these invalid requests with status 500. Other misreported errors are
+# detected by retrying the request (`Upstreams.post`).
 _MISREPORTED: Final = re.compile(
     r"jinja|chat template|at row \d+, column \d+|input is not supported", re.IGNORECASE
 )
 
-# Within a stream, TGI reports every error as 422. Outside one, these have another status.
+# TGI reports every error within a stream as 422. This maps its messages to their real status.
 _TGI_FAULTS: Final = {
     "Model is overloaded": 429,
     "Request failed during generation": 424,
@@ -149,9 +149,8 @@ def begun_calls(choice: Mapping[str, Any]) -> int:
 
 
 def request_error(status: int, body: bytes) -> RequestError | None:
-    """The error that a server answered with `status`, if it is the request's fault. Otherwise None:
-    another server may succeed, and the body may reveal internals of the operator's network.
-    """
+    """Parse a server's error response if the request caused it. Otherwise return None, because
+    another server may succeed and the body may reveal internals of the operator's network."""
     try:
         shape = from_json(body)
     except ValueError:
@@ -179,7 +178,7 @@ def request_error(status: int, body: bytes) -> RequestError | None:
 
 
 def context_error(reason: str, details: Mapping[str, Any] | None = None) -> RequestError:
-    """The error for a prompt that is too long. Anthropic's clients recognise its first words."""
+    """Build the "prompt is too long" error. Anthropic's clients recognise it by those words."""
     message = f"prompt is too long: {reason}"
     error = {**(details or {}), **openai_error(400, CONTEXT_EXCEEDED, message)}
     return RequestError(400, message, to_json({"error": error}), CONTEXT_EXCEEDED)

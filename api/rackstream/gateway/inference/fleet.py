@@ -141,7 +141,7 @@ class Fleet:
         self._fill(served_models, statements)
 
     def adopt(self, other: Fleet) -> None:
-        """Take over another fleet's content and health. Servers that stay keep their state."""
+        """Copy another fleet's models, servers and health. Existing servers keep their state."""
         known = {
             (served.cluster_id, served.upstream.url): served.upstream for served in self._served()
         }

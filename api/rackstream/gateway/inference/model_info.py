@@ -149,12 +149,11 @@ class ModelInfo:
         return await self._upstreams.ask(served.upstream, *question)
 
     async def count_input(self, served: ServedModel, request: InferenceRequest) -> int | None:
-        """The request's input tokens, counted by the server's tokenizer and chat template.
+        """Query the server for the request's input token count, including its chat template.
 
-        Takes a call to the server, of at most COUNT_SECONDS. None if the server cannot count, or if
-        the request has several texts. After a failure, the server is not asked for a while. A count
-        is remembered as long as an x402 offer holds, so that the paid request costs what was
-        offered.
+        The call takes at most COUNT_SECONDS. Returns None if the server cannot count, or if the
+        request has several prompts. After a failure, the server is not queried for a while. Counts
+        are cached for OFFER_SECONDS, so that the paid request costs what its x402 offer said.
         """
         prompt = request.prompt
         if request.fields.get("documents") or request.fields.get("suffix"):
@@ -282,7 +281,8 @@ def _key(served: ServedModel) -> _Key:
 
 
 def _name(request: InferenceRequest) -> bytes:
-    """Identifies a request. Each endpoint reads other fields of the same body."""
+    """Return a request's cache key. It includes the endpoint, which affects how the body is
+    read."""
     kind = f"{request.endpoint} {request.response is not None} {request.is_message} "
     return hashlib.sha256(kind.encode() + request.body).digest()
 

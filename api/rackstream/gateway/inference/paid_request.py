@@ -111,8 +111,8 @@ class PaidInference:
     async def count_input(
         self, request: InferenceRequest, choices: list[Choice]
     ) -> InferenceRequest:
-        """Add the servers' template size to the request, and its exact input tokens if they matter
-        and a server can count them. Without that count, the payment must cover one token per byte.
+        """Return the request with `template_tokens` set, and `counted_input` if a count is needed
+        and available. Without a count, the payment must cover one token per byte.
 
         Raises UpstreamAnswered if a chat is too long for every server, so that it is never queued.
         """

@@ -242,11 +242,10 @@ class InferenceRequest:
         return Usage(self.max_input, output_tokens * self.answers)
 
     def for_upstream(self, model: str, *, max_tokens: int | None, is_counted: bool) -> bytes:
-        """The body for the upstream, with the server's own model name and the token limit that is
-        paid for; None if the server needs no limit.
+        """Build the body to send upstream. `model` is the server's own name for the model.
 
-        Without a tokenizer here (`is_counted`), the server is asked to report usage with every
-        event.
+        `max_tokens` is the paid token limit, or None to send no limit. `is_counted` says that the
+        gateway has a tokenizer. Otherwise the body requests usage with every stream event.
         """
         # Some servers reject null and empty values, options for tools without tools, or the default
         # response format, `text`.

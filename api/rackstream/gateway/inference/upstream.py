@@ -314,16 +314,12 @@ class Upstreams:
     async def ask(
         self, upstream: Upstream, path: str, question: bytes | None = None
     ) -> tuple[int, object]:
-        """Ask for information about the server or a prompt: GET, or POST with the JSON
-        `question`.
+        """Query a server for information: POST the JSON `question`, or GET if there is none.
 
-        This is not a customer's request, so it changes only the server's round trip. The caller
-        limits the time.
+        The query updates `round_trip_ms`, but not the server's failure record. The caller must set
+        a timeout. Returns the status and the parsed body, which is None if it is not JSON.
 
-        Returns: The status, and the JSON content; None if it is not JSON.
-
-        Raises:
-            UpstreamUnavailable: The server cannot be reached, or answers without end.
+        Raises UpstreamUnavailable if the server cannot be reached or its response is too large.
         """
         body, clock = bytearray(), asyncio.get_running_loop()
         started = clock.time()

@@ -224,8 +224,8 @@ class Accounts:
         self._last_read_at = asyncio.get_running_loop().time()
 
     async def _follow_until(self, block: Block) -> None:
-        """Process the events up to `block`. A lagging node may omit the newest events, so the last
-        blocks are read again each time, and events that appeared or vanished are processed too."""
+        """Refresh the payers affected by events up to `block`. The last blocks are read again each
+        time, because a lagging node may have omitted events. Vanished events count too."""
         anchor, lag = self._anchor, await self.client.lag_blocks()
         concerned, events = None, {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:

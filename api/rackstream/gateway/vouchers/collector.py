@@ -118,9 +118,9 @@ class Debtors(Protocol):
 class Collector:
     """Collects the charges of one gateway. `run` is its loop.
 
-    Every `interval_seconds`, collect what can be collected, if it is worth its gas. The
-    interval begins when a batch is formed, so charges that come while it is in progress do not
-    wait longer. After `longest_wait_seconds` a charge is collected even if it only covers the gas.
+    Every `interval_seconds`, it forms a batch if the charges are worth the gas. The interval starts
+    when a batch is formed, so a slow batch does not delay the next one. A charge older than
+    `longest_wait_seconds` is collected even if it only covers the gas.
     """
 
     client: ChainClient
@@ -179,7 +179,7 @@ class Collector:
                     return
 
     def _is_credit_half_used(self) -> bool:
-        """Whether a payer that can pay owes half of its credit, and enough for the gas."""
+        """Whether a solvent payer owes over half of its credit, and the debt covers the gas."""
         owed = self.accounts.max_owed_usd6(self.clock.now(), self._delayed())
         least = self.minimum_amounts.late_collection_usd6(1)
         return owed * 2 > self.credit_usd6 and owed >= least
@@ -366,8 +366,8 @@ class Collector:
     async def _bill(self, payer: Address, key: Address, dues: Sequence[Due]) -> Bill | None:
         """Build a channel's bill: its uncollected charges, capped by its voucher and its funds.
 
-        If a batch that the database has lost collected some of them, write those off and return
-        None.
+        The chain may show some of the charges as collected, by a batch that the database has lost.
+        In that case, write those charges off and return None.
         """
         collectable = await self.payments.collectable_usd6(payer, key, self.gateway)
         collected = (await self.payments.channel(payer, key, self.gateway)).collected_usd6
@@ -448,12 +448,11 @@ class Collector:
 def collected_amounts(
     entries: Sequence[int], lines: Sequence[Mapping[str, Any]]
 ) -> dict[Place, int]:
-    """Decode the event VouchersCollected: what each cluster and model got from each channel. A
-    voucher fills its parts in their order.
+    """Decode VouchersCollected into the amount that each channel paid to each cluster and model.
 
-    Each word holds the payer, the last 40 bits of the session key, and the amount. Vouchers that
-    paid nothing have no word. A batch therefore has at most one of the keys that share these bits
-    (`without_collisions`).
+    Each entry packs the payer, the last 40 bits of the session key, and the amount. The amount is
+    allocated to the voucher's parts in order. Vouchers that paid nothing have no entry, so entries
+    are matched by payer and key bits. These must be unique in a batch (`without_collisions`).
     """
     by_id = {_event_id(line["payer"], line["key"]): line for line in lines}
     collected_usd6: dict[Place, int] = {}
@@ -485,7 +484,7 @@ def _event_id(payer: Address, key: Address) -> int:
 
 
 def allocate(dues: Sequence[Due], limit_usd6: int) -> list[tuple[Work, int]]:
-    """Fill the due amounts in their order, up to the limit."""
+    """Split `limit_usd6` over the first MAX_PARTS dues, in order. Return each due's part."""
     parts: list[tuple[Work, int]] = []
     for due in dues[:MAX_PARTS]:
         amount = min(due.due_usd6, limit_usd6)

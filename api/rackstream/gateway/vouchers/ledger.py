@@ -177,9 +177,8 @@ class Channel:
         self.add_voucher(voucher)
 
     def add_voucher(self, voucher: Voucher) -> None:
-        """Mark a voucher as used, and keep it if it is the highest. So a voucher that is stored,
-        and may become public, never pays for another request.
-        """
+        """Mark a voucher as used, and store it if it is the highest. A stored voucher may become
+        public, so it must never pay for another request."""
         amount = voucher.cumulative_usd6
         self.used.add(amount)
         if len(self.used) > _MAX_USED:
@@ -209,9 +208,8 @@ class Channel:
         return max(0, self.spent_usd6 - self.collected_usd6 - self._counted_lock_usd6(now))
 
     def is_at_risk(self, now: int) -> bool:
-        """Whether its charges may soon not be collectable: the session key or the lock expires
-        within EXPIRY_MARGIN_SECONDS, or a withdrawal that is due then leaves too little.
-        """
+        """Whether the channel's charges may become uncollectable within EXPIRY_MARGIN_SECONDS. That
+        happens if its key or lock expires, or if a withdrawal leaves too small a balance."""
         if self.spent_usd6 <= self.collected_usd6:
             return False
         soon, payer = now + EXPIRY_MARGIN_SECONDS, self.payer
@@ -236,9 +234,10 @@ class Channel:
         )
 
     def amount_to_hold(self, cost: Cost, now: int, *, needs_voucher: bool) -> int:
-        """Return the amount to hold for a request whose cost has no fixed maximum. It is at most a
-        quarter of what the payer can still pay, to leave room for other requests, and no more than
-        is covered without another voucher or lock. At least `cost.least_usd6`.
+        """Return the amount to hold for a request: at least `cost.least_usd6`.
+
+        Any higher amount is capped at a quarter of what the payer can still pay, to leave room for
+        other requests. It is also capped so that it needs no new voucher or lock.
         """
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6
@@ -276,11 +275,11 @@ class Channel:
         raise LockNeeded(max_usd6, total, cover_usd6, until, self.needed_usd6(max_usd6))
 
     def is_locked(self, cover_usd6: int, until: int) -> bool:
-        """Whether that much is collected or locked, with any number of confirmations."""
+        """Whether collected plus locked funds reach `cover_usd6`, and the lock lasts to `until`."""
         return self.collected_usd6 + self.locked_usd6 >= cover_usd6 and self.locked_until >= until
 
     def is_lock_confirmed(self, cover_usd6: int, until: int) -> bool:
-        """Whether that much is collected or locked, with enough confirmations."""
+        """Like `is_locked`, but counts only a lock with enough confirmations."""
         return (
             self.collected_usd6 + self.confirmed_usd6 >= cover_usd6
             and self.confirmed_until >= until

@@ -48,9 +48,7 @@ from rackstream.types import Address, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_PAYMENTS: Final = 50
-"""The maximum payments in a batch: about five million gas. The limit guarantees each payment its
-own gas.
-"""
+"""The maximum payments in a batch: about five million gas. The limit leaves enough gas for each."""
 
 NOT_MOVED: Final = "transaction_failed"
 CANCELLED: Final = "authorization_cancelled"
@@ -100,9 +98,9 @@ class BatchSettler:
         self._wake.set()
 
     async def outcome(self, authorization: Authorization, seconds: float) -> AcceptedPayment:
-        """Wait until a payment is in a block or has failed, for at most `seconds`, and return its
-        state. Raises PaymentRefused if its request was not served; the payment can then be used
-        again.
+        """Wait up to `seconds` for a payment to be mined or to fail, and return its state.
+
+        Raises PaymentRefused if the payment was released unused; it can then be used again.
         """
         self.wake()
         deadline = asyncio.get_running_loop().time() + seconds
@@ -281,8 +279,8 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Whether a batch has ended although none of its transactions was mined. If so, record
-        it."""
+        """Close a batch if it needs no transaction any more, although none of its own was mined.
+        Returns whether the batch was closed."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):
@@ -306,7 +304,7 @@ class BatchSettler:
         return True
 
     async def _publish(self, batch: Batch, mined: Receipt, newest: Block) -> None:
-        """Publish the payments that the mined batch includes to the requests that wait for them."""
+        """Find which payments of a mined batch were paid, and wake the requests that await them."""
         if self._mined_in.get(batch.id) == mined.block_hash:
             return
         outcomes = {}

@@ -88,10 +88,10 @@ _FAILED_SIMULATION: Final = "invalid_exact_evm_transaction_simulation_failed"
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ExactScheme:
-    """Payments to this gateway's clusters and, for the facilitator, to other payees.
+    """Handles x402 `exact` payments to this gateway's clusters and, as facilitator, to others.
 
-    `domain` is the stablecoin's. `gateway` is the account that settles payments. `pay_to` maps each
-    cluster to its `X402Settler.pay_to`.
+    `domain` is the stablecoin's EIP-712 domain. `gateway` is the account that settles payments.
+    `pay_to` maps each cluster to its payment address (`X402Settler.pay_to`).
     """
 
     client: ChainClient
@@ -159,7 +159,7 @@ class ExactScheme:
         await self._require_affordable_gas()
 
     async def _require_affordable_gas(self) -> None:
-        """Reject payments while gas costs too much: they would settle after the request failed."""
+        """Reject payments while the base fee is above the cap: they would settle too late."""
         fee, limit = (await self.client.block()).base_fee, self.batch_settler.sender.max_fee_per_gas
         if fee > limit:
             raise PaymentRefused(
@@ -323,17 +323,16 @@ class ExactScheme:
     # -- accepting --------------------------------------------------------------------------------
 
     async def accept(self, payment: Payment, offer: Offer) -> AcceptedPayment:
-        """Reserve a valid payment, or one that somebody else has settled, for one request until
-        `release`. Raises PaymentRefused if it was used before, or if the payer's balance does not
-        cover all of its unsettled payments.
-        """
+        """Verify a payment, and reserve it for one request until `release`. A payment that somebody
+        else has settled is accepted too. Raises PaymentRefused if the payment was used before, or
+        if the payer's balance does not cover all of the payer's unsettled payments."""
         signed, from_block = self._parse(payment, offer), (await self.client.block()).number
         paid_in: Digest | None = None
         try:
             await self._require_valid(signed)
         except PaymentRefused:
-            # Only the payer's own signature can be checked here: the stablecoin cannot be asked
-            # about a contract account's once the nonce is used.
+            # Only an ordinary account's signature can be checked here. A contract account's
+            # signature is checked by the stablecoin, which fails once the nonce is used.
             if self._has_valid_signature(signed):
                 paid_in = await self.external_settlements.paid_in(signed.authorization)
             if paid_in is None:
@@ -385,12 +384,11 @@ class ExactScheme:
         receipt_hash: Digest,
         seconds: float = SETTLE_SECONDS,
     ) -> AcceptedPayment:
-        """Settle a payment: `used_usd6` is the cluster's income, and the rest is credited to the
-        payer.
+        """Settle a payment. The cluster earns `used_usd6`, and the payer is credited the rest.
 
-        Returns its state when it is in a block or has failed, or after `seconds`; the settlement
-        continues then. With 0 seconds, the order is durable when this returns. Raises OutOfRange if
-        more was used than the payment has.
+        Waits up to `seconds` for the payment to be mined or to fail, and returns its state. The
+        settlement is stored first, and continues after a timeout. Raises OutOfRange if `used_usd6`
+        exceeds the payment.
         """
         if not 0 <= used_usd6 <= authorization.value:
             raise OutOfRange("usedUsd6", used_usd6, 0, authorization.value)
@@ -414,10 +412,7 @@ class ExactScheme:
         self, payment: Payment, offer: Offer, seconds: float = SETTLE_SECONDS
     ) -> AcceptedPayment:
         """Settle a payment for another server's request, as fully used. Repeated calls settle it
-        once. Its receipt hash is the authorisation's own.
-
-        Raises PaymentRefused.
-        """
+        once. The authorisation's digest serves as the receipt hash. Raises PaymentRefused."""
         known = await self._known(payment)
         if known is not None:
             # It was ordered before, or it pays for a request here, which determines its usage.

@@ -56,8 +56,8 @@ class PaymentReservations:
     async def reserve(
         self, taken: AcceptedPayment, balance_usd6: int, paid: Collection[Authorization]
     ) -> None:
-        """Reserve a payment for one request. `balance_usd6` is the payer's balance after the
-        payments in `paid`.
+        """Reserve a payment for one request. `paid` lists payments that are mined but not yet
+        recorded; `balance_usd6` is the payer's balance after those payments.
 
         Raises PaymentRefused if the payment was used before, or if the balance does not cover it.
         """

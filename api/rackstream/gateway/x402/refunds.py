@@ -137,9 +137,8 @@ class RefundSender:
         return await self.store.open()
 
     async def _is_payable(self, refund: Refund) -> bool:
-        """Whether the refund would succeed now: not without the money, nor while deposits are
-        paused.
-        """
+        """Check the gateway's balance, then simulate the refund. Returns whether it would succeed.
+        A refund fails, for example, while deposits are paused."""
         if not await self._can_afford(refund.amount_usd6):
             return False
         try:
