@@ -68,7 +68,7 @@ class CrossChecks(EventReader):
     async def metered(
         self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures], to: int
     ) -> list[MeteredHour]:
-        """These hours, oldest first, each with the power of its specification at block `to`."""
+        """Pair each hour in `final` with its specified GPU power. Return the hours oldest first."""
         hours: list[MeteredHour] = []
         spec, from_epoch = None, 0
         for epoch in sorted(final, reverse=True):

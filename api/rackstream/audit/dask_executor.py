@@ -21,10 +21,10 @@ _Result = TypeVar("_Result")
 
 
 class DaskExecutor(Executor):
-    """An executor on Dask, which repeats the tasks of a worker that died.
+    """Runs tasks on Dask, which retries them if a worker dies.
 
-    A task that Dask gives up on raises BrokenExecutor, as in a process pool. Dask's own executor
-    would cancel it silently.
+    If Dask abandons a task, its future raises BrokenExecutor, as in a process pool. Dask's own
+    executor would cancel the task silently.
     """
 
     def __init__(self, address: str) -> None:

@@ -17,7 +17,7 @@ from rackstream.types import Address
 _MONTH: Final = 30 * 86_400
 
 _STEP_BLOCKS: Final = 2_000
-"""Progress is kept after this many blocks, so that a failure does not restart the search."""
+"""Progress is saved after this many blocks, so that a failure does not restart the search."""
 
 _NEVER: Final = 2**40 - 1
 """The expiry of a pledge that lasts until its taker releases it."""
@@ -25,9 +25,8 @@ _NEVER: Final = 2**40 - 1
 
 @dataclass(frozen=True, slots=True)
 class ExpiredPledge:
-    """Shares that `owner` had pledged to `taker`. Releasing them gives back `a_month_usd6`, the
-    income of 30 days at the present rate, in 10⁻⁶ dollars.
-    """
+    """An expired pledge of `owner`'s shares to `taker`. `a_month_usd6` is the income that a release
+    would restore to the owner in 30 days, at the present rate."""
 
     share: Address
     owner: Address

@@ -112,8 +112,8 @@ class PayersReader(EventReader):
         before: Sequence[DecodedEvent],
         newest: int,
     ) -> Mapping[Address, int]:
-        """Each payer's income in the settler's last event before `allocated`, less later
-        credits."""
+        """Return the amount of x402 income from each payer, less credits. The payments are those of
+        the settler's last event before `allocated`."""
         settler_events = [
             event
             for event in self._settler.decode_logs(tx_receipt.logs)
@@ -168,10 +168,10 @@ class PayersReader(EventReader):
         return paid
 
     async def _swept_before(self, sweep: LogPosition, newest: int) -> LogPosition:
-        """The position of the same gateway's previous sweep; if there is none, a position before
-        all events of the settler.
+        """Return the position of the gateway's previous sweep, or a position before all sweeps.
 
-        Anyone can sweep for any gateway, so a separate search for each sweep could take hours.
+        All calls share one scan of the events. Anyone can create sweeps in any number, so a
+        separate scan for each sweep could take hours.
         """
         async with self._looking:
             if self._sweeps is None:

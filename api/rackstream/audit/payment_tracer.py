@@ -89,7 +89,8 @@ class PaymentTracer(TraceReader):
     # -- from the receipt to income ---------------------------------------------------------------
 
     async def _pay(self, trace: TraceBuilder) -> dict[LogPosition, Fraction]:
-        """The parts of the payment that the waterfall received, by IncomeReceived event."""
+        """Trace the payment to the waterfall. Return its amount in each IncomeReceived event, keyed
+        by log position."""
         receipt, root = trace.proven.receipt, trace.proven.root
         incomes: dict[LogPosition, Fraction] = {}
         if receipt.has_own_payment:
@@ -122,7 +123,8 @@ class PaymentTracer(TraceReader):
         return incomes
 
     async def _collections(self, trace: TraceBuilder, root: Digest) -> list[DecodedEvent]:
-        """The gateway's collections with this payer, from the first one under the root on."""
+        """Find the gateway's collections that include the payer. The search starts at the block of
+        the first collection with `root`. Raises NotFound if none has that root."""
         receipt, to = trace.proven.receipt, trace.to.number
         gateway = address_word(receipt.gateway)
         names = ("VouchersCollected",)
@@ -164,7 +166,8 @@ class PaymentTracer(TraceReader):
         return breakdown_of(unpacked, named, event.fields["entries"], short)
 
     async def _work(self, receipt: PaidFor, works: Iterable[Work]) -> Work:
-        """The receipt's work among those of a batch. A model's id is a hash of owner and name."""
+        """Find the receipt's cluster and model in `works`. If no model matches, return the
+        cluster's work without a model."""
         for work in sorted(works):
             if work.cluster_id == receipt.cluster_id and work.model_id != NO_MODEL:
                 owner = await self._models.owner_of(work.model_id)
@@ -249,7 +252,7 @@ class PaymentTracer(TraceReader):
     def _received(
         self, tx_receipt: Receipt, cluster_id: ClusterId, root: bytes
     ) -> list[DecodedEvent]:
-        """The waterfall's IncomeReceived events under that root, in order."""
+        """Return the waterfall's IncomeReceived events with this root, in order."""
         return [
             event
             for event in self._waterfall.decode_logs(tx_receipt.logs)
@@ -264,7 +267,8 @@ class PaymentTracer(TraceReader):
     async def _split(
         self, trace: TraceBuilder, incomes: dict[LogPosition, Fraction]
     ) -> dict[bytes, list[Fraction]]:
-        """The payment's share of each transaction that funded the stream, in order."""
+        """Trace the payment through the waterfall. Return its amount in each funding of the
+        holders' stream, grouped by transaction hash."""
         cluster_id, to = trace.proven.receipt.cluster_id, trace.to.number
         waterfall = WaterfallAttribution()
         tranches: dict[Address, int] = {}
@@ -353,7 +357,6 @@ class PaymentTracer(TraceReader):
 
 
 def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
-    """The first event of that name. Raises Incoherent if there is none."""
     for event in events:
         if event.name == name:
             return event
@@ -363,8 +366,8 @@ def _first(events: Iterable[DecodedEvent], name: str) -> DecodedEvent:
 def _paid(
     due: Fraction, payer: Address, key: Address, collected: Sequence[CollectedPart], work: Work
 ) -> Fraction:
-    """Return how much of `due` a collection paid: the same fraction as it collected of the amount
-    that it requested from this channel for this work."""
+    """Return how much of `due` a collection paid. If the payer's key paid only a fraction of the
+    amount requested for `work`, the same fraction of `due` counts as paid."""
     mine = [part for part in collected if part[:3] == (payer, key, work)]
     requested = sum(part.requested_usd6 for part in mine)
     received = sum(part.collected_usd6 for part in mine)

@@ -46,7 +46,8 @@ class RentPayersReader(EventReader):
         ]
 
     async def _lessees(self, earnings: Sequence[DecodedEvent]) -> dict[int, Address]:
-        """Find the lessees, reading back only as far as the oldest of these leases."""
+        """Return the lessees by lease id. Reads events backwards until the oldest lease is
+        found."""
         oldest = min(event.fields["leaseId"] for event in earnings)
         lessees = {}
         async for rented in self._events_newest_first(

@@ -56,7 +56,7 @@ def relations_of(events: Iterable[DecodedEvent]) -> list[Relation]:
     for event in events:
         account = event.fields["account"]
         if event.name == "RelationDeclared":
-            # For a current relation, a new declaration sets an earlier first epoch.
+            # Declaring an ongoing relation again moves its first epoch earlier.
             lasting[account] = Relation(account, Epoch(event.fields["fromEpoch"]), None)
         elif account in lasting:
             ended.append(replace(lasting.pop(account), last=Epoch(event.fields["toEpoch"])))

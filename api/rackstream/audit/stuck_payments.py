@@ -27,7 +27,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.types import Address, ClusterId, Digest
 
 _STEP_BLOCKS: Final = 2_000
-"""Progress is kept after this many blocks, so that a failure does not restart the search."""
+"""Progress is saved after this many blocks, so that a failure does not restart the search."""
 
 _SETTLER_EVENTS: Final = ("Settled", "SettledAhead", "Swept", "Allocated", "PassedOn")
 _PAYMENTS_EVENTS: Final = ("IncomeAllocated", "IncomeDeferred", "IncomeForwarded")
@@ -138,7 +138,7 @@ class StuckPaymentFinder:
     async def find(
         self, cluster_id: ClusterId, gateways: Sequence[Address] = ()
     ) -> list[StuckPayment]:
-        """A cluster's stuck payments. Also checks the addresses of the additional `gateways`."""
+        """Find a cluster's stuck payments. `gateways` are checked besides those seen in events."""
         return [
             *[stuck async for stuck in self._unswept(cluster_id, gateways)],
             *[stuck async for stuck in self._unreported(cluster_id)],

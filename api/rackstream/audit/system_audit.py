@@ -48,7 +48,6 @@ class AuditResult:
     warnings: list[ClusterDoubt] = field(default_factory=list)
 
     def counts(self, section: Section) -> Mapping[Outcome, int]:
-        """The number of findings of a section by outcome."""
         found = [finding.outcome for finding in self.findings if finding.section is section]
         return {outcome: found.count(outcome) for outcome in Outcome}
 
@@ -83,9 +82,8 @@ class SystemAudit:
         workers: Executor | None = None,
         shards: ShardOptions | None = None,
     ) -> None:
-        """`schedule` has the versions of the rules; default: this release's. `workers` recompute
-        hours from samples.
-        """
+        """`schedule` specifies the versions of the rules, by default the deployment's. `workers` is
+        the executor that recomputes hours from samples."""
         self._platform = platform
         self._samples = samples or SampleSource()
         self._receipts = receipts or ReceiptSource(receipt_domain(platform.deployment))

@@ -62,7 +62,7 @@ class X402PaymentTracer(TraceReader):
         self._start = platform.block_of("X402Settler")
 
     async def spend(self, trace: TraceBuilder) -> Spent | None:
-        """The part of the payment that became income. The rest is added to the trace."""
+        """Return the part of the payment that became income, or None. Add the rest to the trace."""
         receipt = trace.proven.receipt
         value = Fraction(receipt.promised_usd6)
         found = await self._used(trace)
@@ -85,7 +85,7 @@ class X402PaymentTracer(TraceReader):
     async def _used(
         self, trace: TraceBuilder
     ) -> tuple[DecodedEvent, Authorization, Receipt] | None:
-        """The event and transaction that executed the authorisation; None before that."""
+        """Find the event and transaction that executed the authorisation; None if it is unused."""
         receipt = trace.proven.receipt
         pay_to = await self._settler.pay_to(receipt.cluster_id, receipt.gateway)
         events = await self._events(
@@ -121,7 +121,8 @@ class X402PaymentTracer(TraceReader):
     async def _closed(
         self, trace: TraceBuilder, settled: _Settled, value: Fraction
     ) -> Spent | None:
-        """The income from a batch that was settled before its usage was known."""
+        """Trace a payment that was settled before its usage was known. Return the part that became
+        income; None while the batch is pending."""
         ahead = settled.event
         closings = await self._events(
             self._settler, ("Allocated", "PassedOn"), ahead.log.block_number, trace.to.number,
@@ -193,9 +194,9 @@ class X402PaymentTracer(TraceReader):
     async def _swept(
         self, trace: TraceBuilder, used: DecodedEvent, pay_to: Address, value: Fraction
     ) -> Spent | None:
-        """The income from a payment that was submitted to the stablecoin directly. The first sweep
-        takes the whole balance. Only the gateway can refund such a payment, from its own dollars.
-        """
+        """Trace a payment that was submitted directly to the stablecoin. Return its income, or None
+        until it is swept. The next sweep takes the whole payment, so a refund comes from the
+        gateway's own dollars and does not reduce the income."""
         receipt, to, start = trace.proven.receipt, trace.to.number, used.log.block_number
         gateway = address_word(receipt.gateway)
         refunds = await self._events(

@@ -77,7 +77,7 @@ def both_readings(text: str, decimal_mark: str = ".") -> str:
 
 
 def _correction(text: str) -> str:
-    """The expected spelling of a rejected text."""
+    """Describe the expected format for the error message about a rejected amount."""
     if _ONE_COMMA.fullmatch(text):
         return f"{both_readings(text)}: the comma is ambiguous"
     swapped = text.translate(_SWAP)

@@ -128,8 +128,8 @@ class Charges:
                 self._charged[receipt.channel] += receipt.charge_usd6
 
     def compare_vouchers(self, collected_usd6: Mapping[KeyChannel, int], at: int) -> Comparison:
-        """Compare each key's total payments, up to a collection at Unix second `at`, with its
-        receipts. Each excess is reported only once."""
+        """Compare each key's total payments with its receipts. `at` is the Unix second of the
+        collection. Each excess is reported only once."""
         compared, unknown, excess = 0, 0, []
         for channel, collected in collected_usd6.items():
             beyond = collected - self._charged[channel] - self._reported[channel]
@@ -144,7 +144,7 @@ class Charges:
         return Comparison(compared, unknown, excess)
 
     def _is_complete(self, channel: KeyChannel, beyond_usd6: int, at: int) -> bool:
-        """Whether the known receipts are complete enough to call this amount an excess."""
+        """Whether enough receipts are known to prove that `beyond_usd6` was overcharged."""
         if channel.gateway in self._without_leaves:
             not_counted = self._given[channel] - self._charged[channel]
             if beyond_usd6 <= not_counted:

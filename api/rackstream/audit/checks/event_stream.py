@@ -38,9 +38,9 @@ class TimedEvent(NamedTuple):
 
 
 class EventStream:
-    """Reads `wanted`, the names of events by contract, in blocks `start` to `to`, inclusive.
+    """Reads events in blocks `start` to `to`, inclusive. `wanted` maps contracts to event names.
 
-    `first_indexed` limits it to events with one of these values in their first indexed field.
+    If `first_indexed` is given, an event's first indexed field must be one of its values.
     """
 
     def __init__(

@@ -39,7 +39,7 @@ _MIN_RAISE_BPS: Final = 200
 
 @dataclass(slots=True)
 class _Loan:
-    """A facility. `repaid` has the payments outside the waterfall, by payer."""
+    """A replayed loan. `repaid` sums each payer's repayments outside the waterfall."""
 
     debt: DebtReplay = field(default_factory=DebtReplay)
     lent: int = 0

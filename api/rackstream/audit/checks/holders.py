@@ -26,7 +26,8 @@ from rackstream.types import Address, ClusterId
 _PARALLEL: Final = 8
 
 _MINING_SECONDS: Final = 0.5
-"""The wait before a second reading. While mining, Anvil pairs the old state with the new time."""
+"""The delay before a second read. While Anvil mines, it can answer with the old block's state and
+the new block's time."""
 
 _GROUP: Final = 500
 """The number of holders that are read before their findings are returned."""

@@ -117,7 +117,7 @@ class ModelCheck:
                 "ask the model's owner for a statement that does",
             )
         expected = [reported.digest] if reported.digest in stated else stated
-        # Quoted, because others have chosen these texts and a terminal shows them.
+        # Quote these texts, because they are untrusted and are printed to a terminal.
         return self._compared(
             subject, (reported.words, " or ".join(map(repr, expected)), repr(reported.digest))
         )

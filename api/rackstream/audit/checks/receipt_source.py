@@ -53,8 +53,8 @@ class FaultyReceipt:
 
 
 class ReceiptSource:
-    """The batches and receipts that an audit was given. `domain` comes from `gateway_domain`.
-    `gateways` are URLs."""
+    """Supplies an audit with batches and receipts, from files or from the URLs in `gateways`.
+    `domain` is the EIP-712 domain of receipts (`gateway_domain`)."""
 
     def __init__(self, domain: Eip712Domain, gateways: Sequence[str] = ()) -> None:
         self._domain = domain
@@ -107,7 +107,8 @@ class ReceiptSource:
         return response.raise_for_status()
 
     async def _find_address(self, url: str, found: dict[Address, str]) -> None:
-        """Record the account of the gateway at a URL. It answers even while it is not ready."""
+        """Query a gateway's address, and map it to `url` in `found`. `/readyz` returns the address
+        even if the gateway is not ready."""
         try:
             ready = (await self._client.get(f"{url}/readyz")).json()
             found[parse_address(ready["gateway"], "gateway")] = url

@@ -40,9 +40,8 @@ _OF_SETTLER: Final = ("Settled", "SettledAhead", "Allocated", "PassedOn")
 
 @dataclass(slots=True)
 class _Collection:
-    """A collection that is being assembled from its first event, which has the root, and the later
-    events of that transaction. `paid_usd6` was taken from payers. `entries` are the first
-    event's."""
+    """A collection of payments, assembled from one transaction's events. The first event supplies
+    `root` and `entries`. `paid_usd6` is the total taken from the payers."""
 
     gateway: Address
     root: Digest
@@ -246,7 +245,8 @@ class ReceiptCheck:
             )
 
     def _rest(self, ahead: dict[bytes, TimedEvent]) -> Iterator[Finding]:
-        """Findings outside collections: unreported payments, invalid and uncollected receipts."""
+        """Yield findings for x402 payments without reported usage, for invalid receipts, and for
+        receipts that no collection's check covered."""
         for event in ahead.values():
             if event.event.fields["clusterId"] in self._clusters:
                 yield Finding(
@@ -323,7 +323,6 @@ def _paid_by(collection: _Collection) -> Counter[KeyChannel]:
 
 
 def _amounts_of(collection: _Collection) -> Iterator[int]:
-    """The amount of each payment in a collection."""
     if not collection.is_x402:
         yield from (CollectedEntry.of(entry).amount_usd6 for entry in collection.entries)
         return

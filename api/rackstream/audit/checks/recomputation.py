@@ -129,9 +129,8 @@ def _verified(batch_id: Digest, body: bytes, hour: ClusterHour) -> SampleBatch:
 
 
 def _check_agent(gpus: GpuSet, batch: SampleBatch, start_ms: int, end_ms: int) -> None:
-    """Raise WrongAgent for a GPU of another agent. Samples before the epoch may be of an agent that
-    was registered until then.
-    """
+    """Raise WrongAgent if the batch has a sample of another agent's GPU. Samples before the epoch
+    are exempt, because the GPU may have had a different agent then."""
     for gpu in _gpus_in(batch, start_ms, end_ms):
         record = gpus.get(gpu)
         if record is not None and record.agent != batch.agent:

@@ -98,8 +98,8 @@ class _Posted:
 
 @dataclass(slots=True)
 class _Queue:
-    """Figures that wait for the end of their dispute window, and figures set by the settlement of a
-    dispute. Both are by cluster and epoch."""
+    """Tracks figures until they are final, by cluster and epoch. `waiting` holds the pending
+    figures. `settled` marks the figures that a dispute's settlement changed."""
 
     waiting: dict[tuple[ClusterId, Epoch], int] = field(default_factory=dict)
     settled: set[tuple[ClusterId, Epoch]] = field(default_factory=set)
@@ -380,8 +380,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Compare the figures of some shards with the whole cluster's. Neither their sums nor their
-    unused time can exceed the cluster's."""
+    """Compare the figures of the sampled shards with the whole cluster's. The shards' sums must not
+    exceed the cluster's. Nor must their unavailable, non-busy or unbilled time."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}
@@ -392,7 +392,7 @@ def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]
             for state in ("available", "busy", "billable")
         }
 
-    # The sample's difference of two rounded sums can be a second too large.
+    # A difference of two rounded sums can be one second too large, so allow for that second.
     minimums = {name: amount - (name not in _FIGURES) for name, amount in amounts(sample).items()}
     return [
         Line(f"{name}, at least", max(minimums[name], amount), amount, Unit.NUMBER)

@@ -48,9 +48,8 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True)
 class ReportedHour:
-    """The batches that a cluster's figures were computed from, according to a reporter, and the
-    root of their samples. Since version 3 of the rules, the roots of its shards name the batches.
-    """
+    """A reporter's record of the batches behind a cluster's figures, and their sample root. Since
+    version 3 of the rules, `shard_roots` identifies the batches."""
 
     batch_ids: Sequence[Digest]
     sample_root: Digest
@@ -84,7 +83,6 @@ class SampleSource:
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to read from."""
         return self._folder is None and self.archive is None and not self._reporters
 
     async def close(self) -> None:
@@ -190,7 +188,7 @@ class SampleSource:
                 response = await self._client.get(url + path)
                 response.raise_for_status()
             except httpx.TransportError as error:
-                # Waiting for it again and again could take hours.
+                # Skip this reporter from now on, because repeated timeouts could take hours.
                 self._silent[url] = f"{host_of(url)}: {reason_of(error)}"
                 refusals.append(self._silent[url])
                 continue

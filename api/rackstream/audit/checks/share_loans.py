@@ -36,9 +36,9 @@ _LoanId = tuple[ClusterId, Address]
 
 @dataclass(slots=True)
 class _Loan:
-    """A borrower's loan in one cluster. `interest` is unpaid, in 1/INTEREST_SCALE.
+    """A borrower's loan in one cluster. `interest` is the unpaid interest, in 1/INTEREST_SCALE.
 
-    `sold_for` and `refinanced` pass an amount on to the next event of the same transaction.
+    `sold_for` and `refinanced` store an amount for the next event of the same transaction.
     """
 
     lender: Address = ZERO_ADDRESS

@@ -186,7 +186,7 @@ class WaterfallCheck:
         return dues, missing
 
     async def _due(self, tranche: Address, event: TimedEvent, block: int) -> int:
-        """The total due to a lender at the time of a distribution, by the state after `block`."""
+        """Query the total due to a lender at the time of `event`, using the state after `block`."""
         answer = await self._client.call(tranche, _SERVICE_DUE + word(event.time), block=block)
         return int.from_bytes(answer[:32])
 
@@ -239,7 +239,7 @@ def _apply(cluster_id: ClusterId, cluster: _Cluster, event: TimedEvent) -> Itera
         case "TrancheAssigned":
             cluster.tranches[fields["tranche"]] = fields["amountUsd6"]
         case _:
-            # The first use of a cluster takes the specification of its first epoch.
+            # The first such event must use the specification of the cluster's first epoch.
             expected = replay.next_reserve_epoch(event.time) if cluster.is_open else None
             cluster.is_open = True
             terms = replay.terms_at(replay.first_epoch if expected is None else expected)

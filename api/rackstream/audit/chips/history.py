@@ -85,7 +85,7 @@ class ChipHistory:
             return {}
         _, version = await self.spec(cluster_id, epoch)
         async with self._reading_listings:
-            # If `forget_listings` runs meanwhile, the result goes into the table that it dropped.
+            # Use a local reference, so that a concurrent `forget_listings` discards this result.
             known = self._listings
             known_version, listings = known.get(cluster_id, (None, {}))
             changes, at = [], int(epoch)

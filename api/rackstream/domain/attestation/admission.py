@@ -109,7 +109,7 @@ def own_reports(proof: Proof, gpus: Roster) -> list[GpuReport]:
 
 
 def chain_digest(evidence: Evidence) -> bytes:
-    """Identifies the certificates of a report."""
+    """Hash a report's certificate chain, for use as a cache key."""
     return sha256(b"".join(sha256(der).digest() for der in evidence.certificates)).digest()
 
 
@@ -180,11 +180,10 @@ def admit(
     claims_of: Callable[[str], Sequence[Claim]],
     cluster_id: ClusterId,
 ) -> Admission:
-    """Decide on a cluster's `gpus`, which are in service in an hour.
+    """Decide which of `gpus`, a cluster's GPUs in service, are admitted in an hour.
 
-    Args:
-        proofs: The cluster's proofs of that hour.
-        claims_of: For a PDI, its `standing` claims; none if the chip is not contested.
+    `proofs` are the cluster's proofs for that hour. The callback `claims_of` returns the valid
+    claims (`standing`) to a chip by its PDI. It returns no claims for an uncontested chip.
     """
     unproven = dict.fromkeys(gpus, NO_REPORT)
     admitted: set[GpuId] = set()

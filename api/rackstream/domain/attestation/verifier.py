@@ -179,7 +179,7 @@ def _read_chip(certificates: Sequence[bytes], roots: tuple[bytes, ...]) -> Chip:
 
 @lru_cache(maxsize=256)
 def _is_issued(subject: bytes, issuer: bytes) -> bool:
-    """Cached because many chips share their last three certificates."""
+    """Whether `issuer` signed `subject`. Cached, because chips share most of their certificates."""
     certificate = x509.load_der_x509_certificate(subject)
     try:
         certificate.verify_directly_issued_by(x509.load_der_x509_certificate(issuer))

@@ -109,7 +109,7 @@ class GpuLease:
         return self.gpus * self.price_usd6_per_gpu_hour * hours
 
     def unsettled_before_usd6(self, epoch: int) -> int:
-        """The rent that a settlement up to `epoch` splits."""
+        """The rent of the unsettled hours before `epoch`."""
         return self.held_usd6 - self.rent_from_usd6(epoch)
 
     def end_refund_down_usd6(self, epoch: int) -> int:

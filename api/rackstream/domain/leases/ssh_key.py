@@ -19,7 +19,7 @@ MAX_KEY_BYTES: Final = 2_048
 
 _RSA_BITS: Final = (2_048, 8_192)
 
-# By type, the sizes of the fields that follow it in the key's data; None for any size.
+# For each key type, the sizes of the fields after the type's name. None allows any size.
 _FIELD_SIZES: Final[dict[bytes, tuple[int | None, ...]]] = {
     b"ssh-ed25519": (32,),
     b"ecdsa-sha2-nistp256": (8, 65),

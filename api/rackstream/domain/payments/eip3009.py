@@ -67,7 +67,7 @@ class Authorization:
     nonce: Digest
 
     def message(self, domain: Eip712Domain) -> TypedMessage:
-        """The message that the payer signs; `domain` is the stablecoin's."""
+        """The message that the payer signs. `domain` is the stablecoin's EIP-712 domain."""
         values = (
             self.payer, self.to, self.value, self.valid_after, self.valid_before, bytes(self.nonce),
         )  # fmt: skip
@@ -75,15 +75,14 @@ class Authorization:
 
     @property
     def entry(self) -> tuple[int, int]:
-        """The two words for this payment in the settler's events, if it succeeds."""
+        """Encode this payment as the two words that the settler emits if it succeeds."""
         payer = int.from_bytes(address_bytes(self.payer))
         return payer << 96 | self.value, int.from_bytes(self.nonce)
 
     @property
     def receipt_id(self) -> bytes:
-        """The id of the receipt that this payment pays. It includes the payer, who chooses the
-        nonce and could otherwise reuse the id of another payer's receipt.
-        """
+        """The id of this payment's receipt, derived from payer and nonce. Payers choose their
+        nonces, so the nonce alone would let a payer duplicate the id of another payer's receipt."""
         return receipt_id_of(self.payer, self.nonce)
 
     @property

@@ -56,7 +56,7 @@ def model_domain(chain_id: int, model_registry: Address) -> Eip712Domain:
 
 @dataclass(frozen=True, slots=True)
 class Evaluation:
-    """An evaluation, and the SHA-256 of the file with its results."""
+    """An evaluation's name, and the SHA-256 of the file with its results."""
 
     name: str
     result_hash: Digest

@@ -46,7 +46,6 @@ class BatchKind(StrEnum):
     X402 = "x402"
 
     def batch_id(self, number: int) -> str:
-        """The id of this kind's batch with this number."""
         return f"{_X402_PREFIX if self is BatchKind.X402 else ''}{number}"
 
 

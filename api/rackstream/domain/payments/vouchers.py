@@ -71,9 +71,8 @@ def payments_domain(chain_id: int, inference_payments: Address) -> Eip712Domain:
 def voucher_message(
     domain: Eip712Domain, payer: Address, gateway: Address, cumulative_usd6: int
 ) -> TypedMessage:
-    """Allows `gateway` to collect up to `cumulative_usd6` in total from the channel of the signing
-    key: `payer` itself or one of its session keys.
-    """
+    """Build the message that lets `gateway` collect up to `cumulative_usd6` in total from the
+    signing key's channel. The key is `payer` itself or one of its session keys."""
     return TypedMessage(domain, "Voucher", _VOUCHER_FIELDS, (payer, gateway, cumulative_usd6))
 
 
@@ -93,9 +92,8 @@ def lock_message(
     cover_usd6: int,
     until: int,
 ) -> TypedMessage:
-    """Allows `gateway` to lock money of `payer` for the channel of `key`, up to `cover_usd6` in
-    total, until the Unix second `until`.
-    """
+    """Build the message that lets `gateway` lock `payer`'s funds for the channel of `key`. The lock
+    covers up to `cover_usd6` in total, and expires at the Unix second `until`."""
     return TypedMessage(domain, "Lock", _LOCK_FIELDS, (payer, key, gateway, cover_usd6, until))
 
 

@@ -48,10 +48,10 @@ class ExactBatch:
         return self.payments.index(wanted) if wanted in self.payments else None
 
     def credit_at(self, place: int, words: Sequence[int]) -> int | None:
-        """The amount credited for the payment at `place`, from the words of Credited: a payer and
-        an amount each, in the payments' order.
+        """Return the credit for the payment at index `place`. `words` come from the Credited event.
+        Each word holds a payer and an amount, in the order of the payments.
 
-        None if it is ambiguous: the payer has several payments, not all of which were credited.
+        Returns None if only some of the payer's payments were credited, because that is ambiguous.
         """
         payments = enumerate(self.payments)
         payer = self._paid_at(place).payer

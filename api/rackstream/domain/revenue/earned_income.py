@@ -109,6 +109,6 @@ class EarnedIncome:
         self.units += units
 
     def move_to(self, other: EarnedIncome, index: int) -> None:
-        """Give all income until now to `other`. The units stay."""
+        """Transfer the income earned up to `index` to `other`. The share units do not move."""
         other.earned += self.until(index)
         self.earned, self.index = 0, index

@@ -220,7 +220,8 @@ class LifeModel:
             self._stream(passed, now)
 
     def _stream(self, amount: int, now: int) -> None:
-        """Credit the holders at once: their income is read only after it has streamed."""
+        """Credit the holders at once. This is safe because callers read their income only after the
+        stream has ended."""
         end = _up(now + DAY, STREAM_GRID) * STREAM_GRID
         rate, self.stream_carry = divmod((amount << RATE_BITS) + self.stream_carry, end - now)
         self.stream.add(rate * (end - now) << INDEX_BITS - RATE_BITS)

@@ -33,7 +33,7 @@ UNCHECKED_DAYS: Final = 45
 """Once a cluster is this old, the result `unchecked` is a warning."""
 
 HISTORY_DAYS: Final = LATE_DAYS + 2 * MONTH_DAYS
-"""The compared days, and the month before them."""
+"""The days of history needed: the compared days plus the month before them."""
 
 
 class Result(StrEnum):

@@ -111,7 +111,7 @@ def income_sources(
 
     contracted = sum(hour.contracted_gpu_seconds for hour in hours.values())
     on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
-    # Billed time counts as paid, unless a whole month has brought nothing.
+    # Billed time counts as paid, unless no inference or rent was paid for a whole month.
     is_paid = on_chain or len(window) < WINDOW_HOURS
     unpaid = sum(
         hour.busy_gpu_seconds - (hour.billable_gpu_seconds if is_paid else 0)

@@ -71,8 +71,8 @@ class Deal:
 
 @dataclass(frozen=True)
 class Assumptions:
-    """The price of a share, today's rent of a busy GPU-hour and its change in a year, and the price
-    of one GPU at the end."""
+    """An outlook's inputs. `price_usd6` is per share, and `rent_usd6` is today's rent per busy
+    GPU-hour. `rent_change_bps` is per year. `resale_usd6` is one GPU's price at the end."""
 
     price_usd6: int
     rent_usd6: int
@@ -207,6 +207,6 @@ def rent_after_down(rent_usd6: int, change_bps: int, months: int) -> int:
 
 @lru_cache(maxsize=64)
 def _monthly(change_bps: int) -> int:
-    """The monthly factor that makes this change in twelve months."""
+    """Convert an annual change to a monthly compounding factor, in 1/_ONE."""
     year = (BPS + change_bps) * _ONE**12
     return bisect_left(range(2 * _ONE), True, key=lambda factor: factor**12 * BPS >= year)

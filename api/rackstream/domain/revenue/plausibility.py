@@ -46,7 +46,8 @@ class MeteredHour(NamedTuple):
 
 
 def energy_doubts(hours: Sequence[MeteredHour]) -> Iterator[Doubt]:
-    """Check each run of HOURS hours, counted from the newest. `hours` are in order of time."""
+    """Yield a warning for each day whose energy does not match its work. `hours`, oldest first, are
+    split into days from the newest hour backwards."""
     for end in range(len(hours), HOURS - 1, -HOURS):
         day = hours[end - HOURS : end]
         joules = 3_600 * sum(hour.figures.energy_wh for hour in day)

@@ -121,7 +121,7 @@ class ShareReplay:
     def _assign(
         self, owner: Address, taker: Address, payee: Address, assigned: int, now: int
     ) -> None:
-        """Let `assigned` of the shares that `owner` encumbered to `taker` earn for `payee`."""
+        """Assign to `payee` the income of `assigned` shares that `owner` pledged to `taker`."""
         index = self.stream.at(now)
         interest = self._changing(owner, payee)
         change = assigned - interest.pledged.pop(taker, 0)

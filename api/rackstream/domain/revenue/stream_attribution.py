@@ -74,7 +74,6 @@ class StreamAttribution:
 
     @property
     def is_streaming(self) -> bool:
-        """Whether traced money is streaming."""
         return bool(self._fundings)
 
     def advance(self, to: int) -> None:
@@ -108,7 +107,7 @@ class StreamAttribution:
             self._settled(Earner(receiver)).units += units
 
     def assign(self, owner: Address, taker: Address, payee: Address, units: int) -> None:
-        """Let `units` of the shares that `owner` encumbered to `taker` earn for `payee`."""
+        """Assign to `payee` the income of `units` shares that `owner` pledged to `taker`."""
         _, before = self._assigned.pop((owner, taker), (payee, 0))
         if units:
             self._assigned[owner, taker] = payee, units

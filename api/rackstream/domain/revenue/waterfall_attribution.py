@@ -38,7 +38,6 @@ class MoneyQueue:
         return sum((amount * part for amount, part in self._layers), NOTHING)
 
     def add(self, amount_usd6: int, traced: Fraction = NOTHING) -> None:
-        """Add an amount, of which `traced` is traced."""
         if amount_usd6:
             self._layers.append((amount_usd6, Fraction(traced, amount_usd6)))
             self.amount_usd6 += amount_usd6
@@ -67,8 +66,8 @@ class MoneyQueue:
 class Split:
     """One distribution, in 10⁻⁶ dollars.
 
-    `operator_usd6` is negative if escrow was released, `reserve_usd6` if a retired cluster's
-    reserve was. `final_cost_usd6` is the total final operating cost until then.
+    `operator_usd6` is negative if escrow was released. `reserve_usd6` is negative if a retired
+    cluster's reserve was released. `final_cost_usd6` is the cumulative final operating cost.
     """
 
     operator_usd6: int

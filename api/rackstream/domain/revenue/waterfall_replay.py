@@ -43,8 +43,8 @@ class CostTerms:
         )
 
     def cost(self, epochs: int, energy_wh: int, gpu_seconds: int | None = None) -> Fraction:
-        """The cost of whole epochs with this metered energy and this paid GPU time. Both count up
-        to the maximum. Without `gpu_seconds`, all registered time is paid."""
+        """Compute the cost of `epochs` whole epochs. Energy and paid GPU time are capped at the
+        specification's maximum. Without `gpu_seconds`, all registered time is paid."""
         seconds = epochs * EPOCH_SECONDS
         energy = min(Fraction(energy_wh), self._max_energy_wh(seconds))
         registered = self.gpu_count * seconds
@@ -182,9 +182,8 @@ class WaterfallReplay:
             self.tranches_usd6[tranche] = self.tranches_usd6.get(tranche, 0) + amount
 
     def operator_due(self, at: int) -> tuple[int, int]:
-        """The operating cost of the resolved epochs, rounded down; and the total due at `at`, with
-        the maximum cost of the time since then, rounded up.
-        """
+        """Return the final operating cost, rounded down, and the total due at `at`, rounded up. The
+        final cost covers the resolved epochs. The total adds the maximum cost of the time since."""
         resolved = self._resolved(at)
         final = self._final_cost(resolved)
         if self._has_ended(at):

@@ -29,7 +29,6 @@ def word(value: int) -> bytes:
 
 
 def address_word(address: Address) -> bytes:
-    """An address as one ABI word."""
     return bytes(12) + address_bytes(address)
 
 

@@ -41,7 +41,7 @@ def _roots(leaves: NDArray[np.void]) -> NDArray[np.void]:
 
 
 def _pairs(left: NDArray[np.uint64], right: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """The smaller hash of each pair, and the other. The first axis has a hash's words."""
+    """Sort each pair of hashes, the smaller hash first. Axis 0 of the inputs is a hash's words."""
     differences = left ^ right
     heads = left[0], right[0]
     if not differences[0].all():

@@ -84,12 +84,10 @@ class Equivocation:
 
     @property
     def first_index(self) -> int:
-        """The cluster's position in the first report's figures."""
         return _clusters(self.first).index(self.cluster_id)
 
     @property
     def second_index(self) -> int:
-        """The cluster's position in the second report's figures."""
         return _clusters(self.second).index(self.cluster_id)
 
 

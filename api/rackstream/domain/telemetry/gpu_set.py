@@ -199,7 +199,6 @@ class GpuSet:
         return frozenset(gpu.agent for gpu in self.gpus if gpu.in_service(start_ms, end_ms))
 
     def agent_gpus(self, agent: Address) -> tuple[GpuRecord, ...]:
-        """The GPUs whose samples `agent` signs."""
         return tuple(self._by_agent.get(agent, ()))
 
     @cached_property

@@ -52,7 +52,7 @@ class GpuTable:
 
     @property
     def packed_uuids(self) -> bytes:
-        """The stored form of the UUIDs. It never begins with `{`, as a manifest's JSON does."""
+        """Pack the UUIDs for storage. Unlike a JSON manifest, the result never begins with `{`."""
         return _PAGE_START.join([b"", *self._uuids])
 
     def __len__(self) -> int:

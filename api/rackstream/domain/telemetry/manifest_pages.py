@@ -35,7 +35,7 @@ _END: Final = b"\n]}"
 
 
 def _depth(gpus: int) -> int:
-    """The highest level of the tree at which no node has more than a page of GPUs."""
+    """Return the smallest tree depth at which each node's GPUs fit into one page."""
     return (max(gpus - 1, 0) // PAGE_GPUS).bit_length()
 
 

@@ -40,7 +40,7 @@ class NodeCensus:
     def __init__(self, table: GpuTable, through_ms: Mapping[bytes, int], now: int) -> None:
         self._table = table
         self._through_ms = through_ms
-        # Agents have to be ready when an hour begins.
+        # Include GPUs that enter service within an hour, because their agents must be ready then.
         self._window = start_ms, end_ms = now * 1_000, now * 1_000 + EPOCH_MS
         self._gpus = Counter(
             row.agent for row in table.roster if row.from_ms < end_ms and start_ms < row.until_ms

@@ -49,7 +49,8 @@ def merge_regular(
     is_chosen: _Flags,
     window_ms: range,
 ) -> Merged:
-    """Keep the chosen batches' samples that are in the window and of GPUs in `table`, a roster."""
+    """Merge the samples of each regular node. Only samples in chosen batches, inside the window,
+    and of GPUs in the roster `table` are kept."""
     rows = np.arange(len(table))
     is_first = np.append(True, table["agent"][1:] != table["agent"][:-1])[: len(table)]
     node_of = np.maximum.accumulate(np.where(is_first, rows, 0))
@@ -172,8 +173,8 @@ def _by_gpu_and_time(samples: Columns) -> _Positions:
 
 
 def _out_of_step(parts: Sequence[_Part], counts: NDArray[Any], readings: Columns) -> _Positions:
-    """The nodes with two readings at one time, or with a counter that decreases. `readings`: by
-    node and time."""
+    """Find the nodes that have two readings at the same time, or a decreasing energy counter.
+    `readings` must be sorted by node and time."""
     energy = np.concatenate([part.columns.values["energy_mj"] for part in parts]).view(np.uint8)
     starts = (np.cumsum(counts, dtype=np.intp) - counts).take(readings["batch"])
     node, at, sizes = readings["gpu"], readings["at"], counts.take(readings["batch"])

@@ -74,7 +74,6 @@ class Roster:
         return ids
 
     def node(self, agent: bytes) -> Roster:
-        """The GPUs of one agent."""
         at = self._node_starts.get(agent, 0)
         return Roster(self.packed[at : at + len(self.gpu_ids(agent)) * _ROW.size])
 

@@ -100,7 +100,6 @@ class RuleSchedule:
             latest = epoch
 
     def version_at(self, epoch: Epoch) -> int:
-        """The version that applies to `epoch`."""
         return max(
             version
             for version, first in self.first_epochs.items()

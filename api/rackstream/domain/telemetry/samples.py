@@ -236,7 +236,7 @@ class SignedBatch:
         return digest
 
     def to_json(self) -> bytes:
-        """The canonical JSON text."""
+        """Encode the batch as canonical JSON."""
         batch = self.batch
         samples = ",".join(
             f'{{"gpu":"0x{gpu.hex()}","atMs":{_number(at)},"busyBps":{busy},"billableBps":{billable},'

@@ -24,7 +24,8 @@ class Progress(NamedTuple):
 
 
 class Run(NamedTuple):
-    """Consecutive sequence numbers, with the first batch's `throughMs` and the greatest one."""
+    """A range of consecutive sequence numbers. `first_through_ms` is the first batch's `throughMs`,
+    and `through_ms` is the maximum over all its batches."""
 
     first: int
     first_through_ms: int
@@ -86,10 +87,10 @@ class Sequences:
         self.runs = runs
 
     def progress(self, from_ms: int) -> Progress:
-        """The progress up to the first gap that may lack samples from `from_ms` on.
+        """Return the progress up to the first sequence gap that may hide samples from `from_ms` on.
 
-        Batches can arrive out of order, and a declaration is valid only together with all earlier
-        batches. At least one batch must be stored.
+        Batches can arrive out of order, so a batch's `throughMs` is valid only once all earlier
+        batches have arrived. At least one batch must be stored.
         """
         reached = next(
             (run for run, later in pairwise(self.runs) if later.first_through_ms >= from_ms),

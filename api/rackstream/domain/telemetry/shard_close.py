@@ -121,7 +121,7 @@ def selector(selection: Selection) -> Callable[[Columns], NDArray[np.bool_]]:
 def _used(
     blocks: Sequence[Block], parts: Sequence[BatchColumns], is_used: NDArray[np.bool_]
 ) -> tuple[bytes, list[int]]:
-    """The `batch_roots` and `block_ids` of a `ClosedShard`."""
+    """Identify the used batches: return `batch_roots` and `block_ids` for a `ClosedShard`."""
     roots, block_ids = [], []
     of_parts = np.split(is_used, np.cumsum([len(part) for part in parts[:-1]], dtype=np.intp))
     for block, part, own in zip([*blocks, None], parts, of_parts, strict=True):
@@ -133,7 +133,7 @@ def _used(
 
 
 def _relative(times_ms: NDArray[np.uint64], origin_ms: int) -> NDArray[np.int32]:
-    """Times since the origin. Those outside the window become -1 or its end."""
+    """Convert times to offsets from `origin_ms`, clamped between -1 and the window's end."""
     limited = np.minimum(times_ms, np.uint64(origin_ms + _END)).view(np.int64)
     limited -= origin_ms
     return np.maximum(limited, -1, out=limited).astype(np.int32)

@@ -58,7 +58,8 @@ def _verified(body: bytes, domain: Eip712Domain) -> Verified:
 
 
 def _reading(body: bytes, domain: Eip712Domain) -> PackedBatch | None:
-    """The batch, if it is canonical and valid, and all its samples have one time."""
+    """Verify and pack a canonical batch whose samples share one time. Return None for any other
+    batch, including an invalid one."""
     if len(body) > MAX_BATCH_BYTES or (match := _BATCH.fullmatch(body)) is None:
         return None
     cluster, agent, number, through, label, listed, signed = match.groups()
