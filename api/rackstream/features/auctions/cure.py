@@ -15,7 +15,7 @@ from rackstream.types import Address, ClusterId
 
 
 def cure_usd6(loan: LoanReading, now: int) -> int:
-    """The payment, in whole dollars, that keeps a loan out of default for a day."""
+    """Compute the payment that keeps a loan out of default for a day, rounded up to a dollar."""
     usd6 = loan.service.cure_up(loan.debt_usd6, now, loan.state.terms.grace_seconds, SECONDS_A_DAY)
     return usd6 + -usd6 % UNIT
 

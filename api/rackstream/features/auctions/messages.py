@@ -29,7 +29,7 @@ def describe_stage(sale: Sale, now: int) -> str:
 
 
 def in_cents(parts: PriceDivision) -> list[int]:
-    """The parts of lenders, operator and holders, rounded so that they add up."""
+    """Round the amounts for lenders, operator and holders to cents that add up to the total."""
     return add_up_in_cents([parts.lenders_usd6, parts.operator_usd6, parts.holders_usd6])
 
 

@@ -29,8 +29,8 @@ class BidRefused(Conflict):
 async def enforce(
     platform: Platform, lender: Address, cluster_id: int, rank: int | None, bid_usd6: int
 ) -> Plan:
-    """Open an auction with a first bid, because a loan is in default. Without a rank, it is the
-    most senior loan in default that the lender may enforce.
+    """Plan to open an auction with a first bid, because a loan is in default. `rank` selects the
+    loan; the default is the most senior defaulted loan that the lender may enforce.
 
     Raises NotFound, BidRefused, InsufficientFunds, ContractReverted.
     """
@@ -114,7 +114,7 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
 
 
 def low_bid(sale: Sale) -> str | None:
-    """A reason not to close the auction, if its bid is far below the book value."""
+    """Return a reason not to close the auction if its bid is far below book value, else None."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
         book = dollars(appraisal.book_usd6)
         return f"the bid is below {dollars(appraisal.fair_usd6)}, and the book value is {book}"
@@ -122,7 +122,7 @@ def low_bid(sale: Sale) -> str | None:
 
 
 async def pause(platform: Platform) -> str | None:
-    """A reason not to close any auction, while income is paused and for a day after."""
+    """Return a reason not to close auctions during an income pause or the day after, else None."""
     until = await platform.waterfall.read("inflowPausedUntil") + SECONDS_A_DAY
     reason = f"a pause keeps out income that could cure a default; wait until {utc(until)}"
     return reason if await platform.now() < until else None
@@ -153,7 +153,7 @@ def withdrawal(sale: Sale, bidder: Address) -> Step:
 
 
 async def _approval(platform: Platform, sale: Sale, bidder: Address, usd6: int) -> Step | None:
-    """The approval for the part of a bid that the bidder's refundable money does not cover."""
+    """Return the stablecoin approval for a bid, less the bidder's refundable balance."""
     missing = usd6 - sale.refundable_usd6.get(bidder, 0)
     return await platform.approval(bidder, sale.auction, missing) if missing > 0 else None
 

@@ -53,8 +53,8 @@ class Bid:
 
 @dataclass(frozen=True, slots=True)
 class Appraisal:
-    """The GPUs' book value, the lowest bid that keepers accept, and the payment that cures all
-    defaults for a day. If `is_floor`, nobody can close the auction at a lower bid."""
+    """Figures for judging a bid. `fair_usd6` is the lowest bid that keepers accept; if `is_floor`,
+    the contract enforces it. `cure_usd6` is the payment that cures all defaults for a day."""
 
     book_usd6: int
     fair_usd6: int

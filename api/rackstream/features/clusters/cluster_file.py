@@ -120,7 +120,7 @@ class ClusterFile:
         yield from self.outlook().describe()
 
     def outlook(self) -> Outlook:
-        """The outlook from the forecast. Without an offering, the hardware's cost is the price."""
+        """Compute the outlook. Without an offering, shares are priced at the hardware's cost."""
         spec = cluster_spec([self.spec[name] for name in SPEC_FIELDS])
         if self.offering is None:
             price_usd6 = spec.price_paid_usd6 * UNIT // self.authorised_shares

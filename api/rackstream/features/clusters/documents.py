@@ -68,7 +68,7 @@ class DocumentFolder:
     async def registered(
         self, cluster_id: int, root: bytes, prospectus: bytes | None
     ) -> list[Document]:
-        """The cluster's files, if their Merkle root (with or without the prospectus) is `root`."""
+        """List the cluster's files if their Merkle root, with or without prospectus, is `root`."""
         files = await self._files(cluster_id, str(cluster_id))
         for some in (files, [file for file in files if file.sha256 != prospectus]):
             if MerkleTree(hash_leaf(file.sha256) for file in some).root == root:

@@ -1,4 +1,4 @@
-"""Submits a cluster's GPU manifest to a reporter, which checks it and passes it on to others."""
+"""Submits a cluster's GPU manifest to a reporter, which checks it and relays it to its peers."""
 
 from __future__ import annotations
 
@@ -37,10 +37,9 @@ def submit(
 ) -> None:
     """Submit a manifest to the reporter at `url`, and wait until it is stored.
 
-    It is sent as a difference if the reporter has the `earlier` manifest, else in pages or whole.
-
-    Raises InvalidInput with the reporter's reason if it refuses the manifest, such as a root that
-    is not on chain, and PeerUnavailable if it does not answer in time.
+    If the reporter has the `earlier` manifest, only the difference is sent. Raises InvalidInput if
+    the reporter refuses the manifest, for example because its root is not on chain. Raises
+    PeerUnavailable if the reporter does not answer in time.
     """
     deadline = None
     while True:

@@ -1,4 +1,4 @@
-"""Asks a reporter whether a manifest's chips already belong to another cluster."""
+"""Queries a reporter to check that no other cluster has a manifest's chips."""
 
 from __future__ import annotations
 

@@ -189,7 +189,8 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """The tightest limits that allow equal principal parts or level payments over `periods`."""
+        """Return the tightest limits that allow either kind of repayment schedule over
+        `periods`."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -387,7 +388,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """The highest running cost that the trustee can set alone."""
+    """Read the cap up to which the trustee alone can raise a cost term; default: `registered`."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 

@@ -234,10 +234,10 @@ def offered_outlook(
     loans: Sequence[LoanLimits],
     forecast: Forecast | None,
 ) -> Outlook:
-    """The outlook of an offering. `sold` is the minimum and maximum number of whole shares.
+    """Compute an offering's outlook. `sold` is the minimum and maximum number of whole shares.
 
-    It assumes the largest loans that the terms allow, and as many shares as the hardware then
-    needs.
+    It assumes that the cluster borrows as much as the terms allow, and sells shares for the rest of
+    the hardware's price.
     """
     loans = [loan for loan in loans if not loan.is_spare]
     equity = spec.price_paid_usd6 - sum(loan.principal_usd6 for loan in loans)

@@ -94,7 +94,7 @@ async def register(
 async def _opening(
     platform: Platform, cluster_id: int, cluster: ClusterFile
 ) -> tuple[list[Step], list[str]]:
-    """The registrar's steps that choose the cost rule and open the funding, and their terms."""
+    """Return the steps that choose the cost rule and open the funding, and the terms to show."""
     waterfall = platform.waterfall
     text = f"Open the funding of cluster {cluster_id}."
     opening = platform.registry.step("openFunding", cluster_id, text=text)
@@ -260,7 +260,7 @@ async def cancel_spec(platform: Platform, sender: Address, cluster_id: int) -> P
     """Cancel the scheduled change. Raises NotFound if there is none.
 
     A Waterfall of release 0.1.0 can apply the specification of a cluster's first hour early. If it
-    applied the cancelled one, the plan applies the remaining one.
+    has already applied the cancelled change, the plan also applies the remaining specification.
     """
     change = await spec_changes.scheduled(platform, cluster_id)
     if change is None:

@@ -55,7 +55,7 @@ class Change:
 
     def is_routine(self, ceilings: Mapping[str, int]) -> bool:
         """Whether a Vehicle lets the trustee make this change alone, once the cluster is live.
-        `ceilings` has the charter's GPU count, tariff and rate by field."""
+        `ceilings` has the charter's upper limits for GPU count, tariff and rate, by field."""
         for field in set(self.fields) - {"gpuSetRoot", "documentsRoot"}:
             if field not in ceilings:
                 return False
@@ -192,8 +192,8 @@ def _replace(
 
 
 async def _earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
-    """The first epoch from which the registry accepts the specification, found by trying epoch 0.
-    Raises ContractReverted if the registry refuses for another reason."""
+    """Return the first epoch from which the registry accepts `spec`. It is read from the revert of
+    a simulated call for epoch 0. Raises ContractReverted if the call fails for another reason."""
     registry = platform.registry
     issuer = await registry.read("issuerOf", cluster_id)
     data = registry.encode("scheduleSpec", cluster_id, 0, spec)

@@ -1,8 +1,8 @@
 """The keeper applies a scheduled specification once the epoch before its start is resolved.
 
-Each unapplied specification makes a distribution cost more gas. The keeper clears a long backlog in
-steps, since one transaction might not have enough gas. A Waterfall before release 0.4.0 has no such
-steps, so there the keeper also serves clusters without income, and warns of a backlog.
+Each unapplied specification adds gas to a distribution, so the keeper clears a long backlog in
+batches. A Waterfall before release 0.4.0 cannot do that. There the keeper prevents a backlog by
+applying specifications even for clusters without income, and warns if one builds up.
 """
 
 from __future__ import annotations

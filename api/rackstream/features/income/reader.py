@@ -69,7 +69,7 @@ async def final_hours(
 
 
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Project an amount to `now`, rounded down, since an idle chain's last block can be old."""
+    """Extrapolate an amount to `now`, rounding down. An idle chain's last block can be long ago."""
     now = max(now, amount.rates[0].since)
     added = sum(
         max(0, min(until, now) - since) * usd6
@@ -145,7 +145,7 @@ class PortfolioPage:
 
 
 def portfolio_page(owner: Address, holdings: Iterable[HoldingReading], now: int) -> PortfolioPage:
-    """The figures of `owner` at the block of the holdings, whose time is `now`."""
+    """Build `owner`'s portfolio. `now` is the time of the block at which `holdings` were read."""
     return PortfolioPage(
         owner,
         tuple(

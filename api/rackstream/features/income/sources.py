@@ -53,8 +53,8 @@ class Payers:
 
 
 class PayerReader:
-    """Reads and caches a cluster's payments. A result may be `max_age_seconds` old, and names its
-    block. `finds_payers` is passed to `RevenueAuditor`."""
+    """Reads and caches a cluster's payments. A result may be up to `max_age_seconds` old, and
+    includes the block at which it was read. `finds_payers` is passed to `RevenueAuditor`."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True

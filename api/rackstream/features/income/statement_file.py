@@ -1,4 +1,4 @@
-"""Reads a statement of income from outside: a table, or Vast.ai's earnings."""
+"""Reads a statement of income earned off the platform: a table, or Vast.ai's earnings."""
 
 from __future__ import annotations
 

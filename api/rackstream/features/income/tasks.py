@@ -67,7 +67,7 @@ class DistributionTasks(TaskFinder):
         return Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)
 
     async def _find_last_time(self, cluster_id: ClusterId) -> int:
-        """The time of a cluster's last distribution; the start of the search if there was none."""
+        """Return the time of a cluster's last distribution, or else the start of LOOKBACK."""
         client = self.platform.client
         newest = await client.block()
         first = max(newest.number - await client.blocks_in(LOOKBACK), 0)

@@ -1,4 +1,4 @@
-"""Reads a lessee's public key."""
+"""Reads a lessee's public SSH key."""
 
 from __future__ import annotations
 

@@ -192,7 +192,7 @@ async def plan_transfer(platform: Platform, sender: Address, lease_id: int, to: 
 
 
 async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
-    """End a lease after the current hour or, without a fee, when its cluster retires."""
+    """End a lease after the current hour. If its cluster retires, it ends then, without a fee."""
     lease = (await read_book(platform)).lease(lease_id)
     _, last_epoch = await platform.registry.epoch_range(lease.cluster_id)
     until = max((last_epoch or epoch_at(await platform.now())) + 1, lease.from_epoch)
@@ -244,7 +244,7 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """The default start: the next hour, or an hour later if it is close and the offer allows."""
+    """Return the next hour, or the hour after if time to send is short and the offer allows it."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

@@ -149,5 +149,5 @@ class LeaseTasks(TaskFinder):
             yield self._task(purpose, step, due_usd6)
 
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
-        """A task with low priority if its amount is small: tiny leases must not drain gas."""
+        """Build a task. A small amount gets low priority, so that tiny leases cannot drain gas."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)

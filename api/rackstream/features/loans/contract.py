@@ -96,7 +96,6 @@ class Facility(Contract):
         return int(await self.read("minMint", block=block))
 
     async def balance_of(self, lender: Address, *, block: At = "latest") -> int:
-        """The vault shares of a lender."""
         return int(await self.read("balanceOf", lender, block=block))
 
     async def total_supply(self, *, block: At = "latest") -> int:

@@ -59,7 +59,7 @@ class LoanTasks(TaskFinder):
 
 
 class LoanWatch(TaskFinder):
-    """Warns of late loans, lost agents, a coverage below `min_coverage_bps`, and consents."""
+    """Warns of late loans, agents with blocked wallets, low coverage, and pending calls."""
 
     LOOP = "watch"
 

@@ -20,7 +20,7 @@ NEWS_ALARMS: Final = (3 * 3_600, SECONDS_A_DAY + 3 * 3_600, 3 * SECONDS_A_DAY, 7
 that it has fetched, and some calendars fetch once a day or a week."""
 
 _PAST: Final = (Kind.SOLD, Kind.RETIRED, Kind.RESERVE_DRAW)
-"""These notices keep their date. Others without a deadline are always dated today."""
+"""Kinds that a calendar shows on their start date. Other notices without a deadline show today."""
 
 _ENTRIES_KEPT: Final = 100_000
 _served_at: Final[dict[UUID, int]] = {}

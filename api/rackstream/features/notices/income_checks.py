@@ -28,7 +28,7 @@ class IncomeChecker:
         return check_income(payers.days, age_days, yardstick)
 
     async def _forecast(self, payers: Payers, cluster: ClusterReading) -> Yardstick | None:
-        """The forecast's rent as a benchmark, falling as in the outlook's worst case."""
+        """Build a benchmark from the forecast's rent, which declines at the worst-case rate."""
         block = payers.reading.block
         if (offering := await self._offerings.at(block, cluster.id)) is None:
             return None

@@ -42,7 +42,7 @@ _COSTS: Final[Mapping[str, tuple[str, Callable[[int], str]]]] = {
 """The specification's fields that reduce the holders' income if they rise, with their formats."""
 
 _SUPERSEDED: Final = {Kind.RETIRED: Kind.SOLD, Kind.STALE: Kind.DISPUTED}
-"""A notice of the first kind is dropped if there is one of the second kind."""
+"""Maps a kind of notice to the kind that hides it when both apply."""
 
 
 def _see(cluster_id: int, label: str, page: str, command: str) -> Action:

@@ -105,7 +105,7 @@ class Notice:
 
     @property
     def term(self) -> str:
-        """The notice as a line of a confirmation. Pages make users acknowledge each "Warning"."""
+        """Format the notice for a confirmation. On pages, users must acknowledge each "Warning"."""
         return f"{'Warning' if self.severity else 'Note'}: {self.title}. {self.text}"
 
     def __str__(self) -> str:

@@ -211,7 +211,7 @@ class NoticeReader:
 
     @cached(BLOCKS_KEPT)
     async def _replacements(self, block: Block) -> dict[int, int]:
-        """By cluster, the second from which the registrar can replace its issuer, as announced."""
+        """Map each cluster with a scheduled issuer replacement to its earliest Unix second."""
         platform, found = self._platform, {}
         events = await self._schedules.until(block.number) if self._schedules else []
         for operation, cluster_id in self._announced(events):

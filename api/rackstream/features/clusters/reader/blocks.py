@@ -111,8 +111,8 @@ class HoldingReading:
 class ChainReader:
     """Reads the contracts of a deployment, `depth` blocks below the newest one.
 
-    `held` finds the clusters in which an account has something; by default, the shares of all
-    clusters are asked.
+    `held` looks up the clusters in which an account has ever held shares. Without it, every
+    cluster's share contract is queried.
     """
 
     def __init__(
@@ -373,13 +373,13 @@ async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
 
 
 def news_of_cluster(reading: ClusterReading) -> ClusterReading:
-    """The reading without the values that change every second."""
+    """Strip the values that change every second, so that readings can be compared for changes."""
     share = reading.share and _news_of_share(reading.share)
     return replace(reading, income=replace(reading.income, operator_shortfall=0), share=share)
 
 
 def news_of_holding(reading: HoldingReading) -> object:
-    """The parts of a holding whose change triggers an update. Income and GPUs are excluded."""
+    """Return the parts of a holding whose change triggers an update: not its income or GPUs."""
     return reading.cluster.id, _news_of_share(reading.share), replace(reading.account, earned=0)
 
 

@@ -41,8 +41,11 @@ async def plan_import(
     due: dict[Line, int],
     nonce: int | None = None,
 ) -> Plan:
-    """Plan one payment for each line. The caller must read the sender's next `nonce` before it
-    reads the past payments. Raises InsufficientFunds."""
+    """Plan one payment for each line. Raises InsufficientFunds.
+
+    Read the sender's next `nonce` before reading past payments. A concurrent import then causes a
+    nonce conflict instead of a double payment.
+    """
     if not due:
         return Plan(note="nothing sent: the statement has no new line")
     waterfall, total = platform.waterfall, sum(due.values())

@@ -14,8 +14,8 @@ from rackstream.formatting import price
 from rackstream.types import Address
 
 _SPARE_GAS: Final = 200_000
-"""Extra gas for a distribution. If an hour ends before it is mined, the released escrow starts a
-stream, which can more than double the gas."""
+"""Extra gas for a distribution. If an hour ends before the transaction is mined, it also releases
+escrowed income and starts a stream. That can more than double the gas."""
 
 
 async def plan_payment(

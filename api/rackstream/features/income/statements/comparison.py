@@ -75,9 +75,9 @@ def compare(
     top_up: bool = False,
     new: Collection[str] = (),
 ) -> Comparison:
-    """Compare lines with payments. `top_up` pays the increase of a line that has grown. Lines in
-    `new` are not matched with other references. Raises Conflict if several lines match one
-    payment."""
+    """Compare a statement's lines with past payments. With `top_up`, a line whose amount has grown
+    is due for the difference. References in `new` are never treated as renamed lines. Raises
+    Conflict if several lines match one payment."""
 
     def of(reference: str) -> Paid:
         return payments.get(line_id(reference), Paid())
@@ -144,8 +144,8 @@ def _spellings(text: str) -> list[str]:
 
 
 def _was_paid_too_early(line: Line, paid: Paid) -> bool:
-    """Whether the payment was for other days, and was made before the line's days began. A
-    free-text reference such as "Rent" can recur every month."""
+    """Whether the payment was made, and its period ended, before the line's period began. Then it
+    paid another line: a free-text reference such as "Rent" can recur every month."""
     if paid.days is None or paid.on_day is None:
         return False
     return max(paid.on_day + 1, paid.days[-1]) < line.days.start

@@ -224,7 +224,7 @@ FORMATS: Final = (
 
 
 def required_columns() -> list[Column]:
-    """The date, amount and reference columns with the names of all formats, to find a header."""
+    """Return the date, amount and reference columns, each with its names from every format."""
     columns = zip(*(form.columns[: len(REQUIRED)] for form in (ANY_TABLE, *FORMATS)), strict=True)
     return [
         replace(same[0], names=tuple(dict.fromkeys(name for col in same for name in col.names)))
@@ -247,8 +247,8 @@ def words(text: str) -> str:
 
 
 def _spellings(names: str) -> tuple[str, ...]:
-    """Add each name's variants: as `table_lines` reads it from Windows' code page, and with
-    decomposed accents."""
+    """Split `names` at "|", and add two variants of each name: its Windows-1252 bytes as
+    `table_lines` decodes them, and its form with decomposed accents (NFD)."""
     listed = [name for name in names.split("|") if name]
     legacy = (name.encode("cp1252").decode(errors="surrogateescape") for name in listed)
     return tuple(dict.fromkeys((*listed, *legacy, *(normalize("NFD", name) for name in listed))))

@@ -176,8 +176,8 @@ class TableReader:
         return amounts
 
     def _without_totals(self, found: Sequence[Entry], amounts: Mapping[int, int]) -> list[Entry]:
-        """Drop rows that are labelled as totals and equal the sum of all rows above, or of those
-        since the last total. The label is not enough: a customer may be called Total."""
+        """Drop the total and subtotal rows. Such a row must have a total's label and also equal the
+        sum of the rows above it, because a customer may be called Total."""
         kept: list[Entry] = []
         signed = [0]
         start = 0
@@ -222,7 +222,7 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Refuse amounts that may be cents: whole numbers beside Unix times and "usd"."""
+        """Refuse amounts that may be cents: every row has an integer, a Unix time and "usd"."""
         place = self._rows.place("amount")
         if (
             self._divisor == 1

@@ -68,9 +68,9 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
 
 
 def _lines(by_day: Mapping[int, int], by_machine: Mapping[int, int], own: set[int]) -> list[Line]:
-    """Build the lines from sums by day and sums by machine; the file never combines the two.
+    """Build lines from the totals by day and by machine. The file has no breakdown by both.
 
-    Its daily sums cover the whole host, even if `--machine_id` has left other machines out.
+    Its daily totals cover the whole host, even if it was exported with `--machine_id`.
     """
     totals = sum(by_day.values()), sum(by_machine.values())
     unlisted, slack = totals[0] - totals[1], CENT * (len(by_day) + len(by_machine))

@@ -77,7 +77,7 @@ class LeaseBook:
     owed_usd6: dict[Address, int] = field(default_factory=dict)
 
     def lease(self, lease_id: int) -> GpuLease:
-        """The lease with this id. Raises UnknownLease."""
+        """Return the lease with this id. Raises UnknownLease."""
         if lease_id not in self.leases:
             raise UnknownLease(lease_id, len(self.leases))
         return self.leases[lease_id]

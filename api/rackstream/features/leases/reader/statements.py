@@ -62,7 +62,7 @@ class _StatementPoll:
         return None
 
     def shorter_ends(self) -> list[Epoch]:
-        """The end epochs that a quorum has reached and some reporter has exceeded, latest first."""
+        """List earlier end epochs to retry with, latest first. A quorum has reached each one."""
         reached = {
             signer: statement.until_epoch
             for statement, signers in self.signed.items()
@@ -73,7 +73,7 @@ class _StatementPoll:
 
 
 class StatementCollector:
-    """Collects lease statements from the reporters at `urls`. `leases_domain` gives `domain`."""
+    """Collects lease statements from the reporters at `urls`, signed in the EIP-712 `domain`."""
 
     def __init__(self, http: httpx.AsyncClient, urls: Sequence[str], domain: Eip712Domain) -> None:
         self._http = http

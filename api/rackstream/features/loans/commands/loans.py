@@ -201,8 +201,9 @@ async def propose(
 ) -> None:
     """Propose the terms of a loan, and agree to them.
 
-    The other of sponsor and trustee agrees with `consent approve`; the sponsor can also stay silent
-    for 90 days. `consent execute` then opens the loan. The first deposit makes the terms final.
+    Sponsor and trustee must both agree; the second does so with `consent approve`. A sponsor that
+    does not answer for 90 days is overruled. `consent execute` then opens the loan. The first
+    deposit makes the terms final.
     """
     from rackstream.features.loans.plans.borrowing import WantedLoan, opening
 

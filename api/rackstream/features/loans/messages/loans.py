@@ -45,7 +45,6 @@ class LoanPage:
 
     @property
     def is_open(self) -> bool:
-        """Whether its terms are set."""
         return self.reading.state.terms.lend_until > 0
 
     @property

@@ -10,7 +10,7 @@ from rackstream.types import BPS
 
 
 def back_usd6(loan: LoanReading, usd6: int) -> int:
-    """The principal and interest repaid, without the interest before repayment begins."""
+    """Sum the scheduled repayments of a deposit, without interest from before the schedule."""
     service = replace(loan.service, lent_usd6=usd6)
     return sum(instalment.amount_usd6 for instalment in service.instalments())
 

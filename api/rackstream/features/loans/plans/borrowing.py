@@ -33,7 +33,7 @@ _PRINCIPAL_STEP_USD6: Final = 1_000 * UNIT
 """The principal is rounded to this step, so that a repeated command gives the same call."""
 
 _NEW_CLUSTER_PERIODS: Final = 36
-"""The shortest loan term for a cluster with less than 30 days of income."""
+"""The minimum number of periods for a loan that a new cluster's income does not cover yet."""
 
 
 @dataclass(frozen=True)
@@ -92,10 +92,10 @@ async def _require_lending_agent(platform: Platform, agent: Address, payee: Addr
 async def _compare_with_income(
     platform: Platform, cluster_id: ClusterId, loan: WantedLoan, takes_risk: bool
 ) -> list[str]:
-    """Warn if the last 30 days' income would not cover the payments of all loans.
+    """Check that the last 30 days' income covers the payments of all loans; return any warning.
 
-    Raises Conflict instead, except in three cases: the signer accepts the risk; the cluster is new
-    and the loan is long; or the payments are no higher than those of the refinanced loan.
+    A shortfall raises Conflict. It is only a warning if the signer accepts the risk, if a new
+    cluster takes a long loan, or if a refinancing does not raise the payments.
     """
     reader, block = LoanReader(platform), await platform.client.block()
     reading, since = await reader.read(cluster_id, block), block.time - PERIOD_SECONDS
@@ -254,11 +254,11 @@ async def sweep_cash(
 async def winding_up(
     platform: Platform, cluster_id: int, payer: Address, price_usd6: int, kind: int, document: bytes
 ) -> VehicleCall:
-    """The call that sells a cluster and retires it; its notes divide the price by rank. `kind` is a
-    value of `ICapitalProceeds.ProceedsKind`.
+    """Build the call that sells and retires a cluster. `kind` is an
+    `ICapitalProceeds.ProceedsKind`.
 
-    Raises Incoherent if the price would not repay the lenders when the auction or the notice ends,
-    unless their loan is in default and the Vehicle is older than release 0.5.0.
+    Raises Incoherent if the price would not repay the lenders when the auction or the notice ends.
+    Before release 0.5.0, a lower price is allowed if their loan is in default.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     debt = (await vehicle.financing(block=NEXT_BLOCK)).debt_usd6

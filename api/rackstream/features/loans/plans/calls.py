@@ -111,7 +111,7 @@ async def dismissal(
 
 
 async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address) -> VehicleCall:
-    """The call that makes `agent` transfer agent, in place of the longest-serving one if any."""
+    """Build the call that appoints `agent`, replacing the longest-serving transfer agent if any."""
     vehicle = await vehicle_of(platform, cluster_id)
     if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
         raise Conflict(

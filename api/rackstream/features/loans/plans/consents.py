@@ -107,7 +107,6 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
 async def _ready(
     platform: Platform, vehicle: Vehicle, calls: list[VehicleCall]
 ) -> list[VehicleCall]:
-    """The calls that can be executed now."""
     pending, now = await pending_calls(platform, vehicle), await platform.now()
     ids = {known.id for known in pending if known.ready_at is not None and known.ready_at <= now}
     return [call for call in calls if call.id in ids]

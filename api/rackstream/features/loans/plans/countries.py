@@ -1,6 +1,6 @@
-"""Excludes a share's excluded countries from its loans too, which releases before 0.4.0 omit.
+"""Applies a share's country exclusions to the cluster's loans. Releases before 0.4.0 do not.
 
-The offices agree to this. It takes effect at once if nobody has lent yet.
+The offices must agree to this. It takes effect at once if nobody has lent yet.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from rackstream.types import ClusterId
 async def country_exclusions(
     platform: Platform, cluster_id: int, call: VehicleCall
 ) -> list[VehicleCall]:
-    """The calls still needed to exclude the share's countries from a loan that `call` opens."""
+    """If `call` opens a loan, return the calls still needed to apply the country exclusions."""
     if call.arguments("Facility", "open") is None:
         return []
     reader = OfferingReader(platform)

@@ -115,7 +115,7 @@ async def repay_remainder(
     platform: Platform, lender: Address, cluster_id: int, facility: Facility
 ) -> Plan:
     """Repay the last cents of the loan that `facility` has refinanced, to end its lenders' rights.
-    The plan is empty if more than cents are owed, or the lender lacks the money."""
+    The plan is empty if a dollar or more is owed, or if `lender` lacks the money."""
     if await governance_of(await offered_vehicle_of(platform, cluster_id)) is None:
         return Plan()
     old = Facility(platform.client, await facility.read("refinances"))
@@ -211,8 +211,8 @@ async def _why_closed(
 async def repay(
     platform: Platform, payer: Address, cluster_id: int, rank: int | None, max_usd6: int
 ) -> Plan:
-    """Repay at most `max_usd6` with money that is not the cluster's income. Leaves no approval for
-    the part that the loan does not take. Raises InsufficientFunds."""
+    """Repay at most `max_usd6` from the payer's own money. The plan then revokes any stablecoin
+    approval that is left over. Raises InsufficientFunds."""
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
     repayable = debt = await facility.debt_usd6(block=NEXT_BLOCK)
     loan, owed = await facility.loan(block=NEXT_BLOCK), f"the lenders are owed {price(debt)}"

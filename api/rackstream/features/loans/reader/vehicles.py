@@ -32,8 +32,8 @@ async def facilities_of(vehicle: Vehicle, block: int | str = "latest") -> list[F
 
 
 async def facility_of(vehicle: Vehicle, rank: int | None) -> Facility:
-    """The loan with this rank (1 is the most senior). Without a rank, the only loan that is not a
-    spare. Raises NotFound."""
+    """Return the loan with this rank (1 is the most senior). `rank` may be None if the cluster has
+    only one loan, not counting spares. Raises NotFound."""
     facilities = await facilities_of(vehicle)
     if rank is None:
         limits = await read_loan_limits(vehicle)
