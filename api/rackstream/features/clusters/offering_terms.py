@@ -189,8 +189,7 @@ class LoanLimits:
 
     @classmethod
     def over(cls, principal_usd6: int, rate_bps: int, periods: int) -> LoanLimits:
-        """Return the tightest limits that allow either kind of repayment schedule over
-        `periods`."""
+        """Return the tightest limits that allow both equal principal parts and level payments."""
         tables = (repay(rate_bps, periods) for repay in (equal_parts, level_payments))
         payment = max(max_payment_bps(rate_bps, table) for table in tables)
         return cls(principal_usd6, rate_bps, payment_bps=payment)
@@ -388,7 +387,7 @@ def _countries(given: Mapping[str, Any]) -> tuple[int, ...]:
 
 
 def _cap(given: Mapping[str, Any], term: Term, registered: int) -> int:
-    """Read the cap up to which the trustee alone can raise a cost term; default: `registered`."""
+    """Read a cost term's cap, up to which the trustee can raise the term alone."""
     return term.read(given, registered, (registered, UINT32_MAX))
 
 
