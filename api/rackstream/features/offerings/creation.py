@@ -308,8 +308,10 @@ def _describe(
 
 
 def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
-    """Warn if the fastest loans that the terms allow would have a DSCR below 1.2. Raises Conflict
-    instead if the forecast is the issuer's own, unless the signer takes that risk."""
+    """Warn if the forecast, after running cost, is below 1.2 times the largest loan payments.
+
+    Raises Conflict instead if the issuer stated the forecast, unless `takes_risk` is set.
+    """
     due = sum(loan.max_payment_usd6 for loan in _offering_in(cluster).loans if not loan.is_spare)
     first = cluster.outlook().cases[0].months[0]
     earned = (
@@ -328,7 +330,7 @@ def _compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[str]:
 
 
 def _as_released(offering: OfferingPlan, release: Release) -> OfferingPlan:
-    """The terms, without those that this contract release does not support."""
+    """Return the terms, with the loans' payment limits removed if the release is too old."""
     loans = tuple(replace(loan, payment_bps=ANY_PAYMENT_BPS) for loan in offering.loans)
     return replace(offering, loans=loans) if release.name in OLDER_RELEASES else offering
 
@@ -444,7 +446,7 @@ def _facility_creation(
 async def _recent_creations(
     platform: Platform, name: str, creation: Step, deployer: Address
 ) -> AsyncIterator[Contract]:
-    """The contracts that the account's last transactions created with this step, newest first."""
+    """Yield the contracts that `deployer` recently deployed with `creation`, newest first."""
     nonces = range(await platform.client.nonce_of(deployer))[: -_SEARCHED_TRANSACTIONS - 1 : -1]
     addresses = [created_address(deployer, nonce) for nonce in nonces]
     codes = await map_concurrently(platform.client.code_at, addresses, _PARALLEL_CALLS)
@@ -458,7 +460,7 @@ async def _recent_creations(
 async def find_created(
     platform: Platform, name: str, creation: Step, deployer: Address
 ) -> Address | None:
-    """The contract that an interrupted run of the account has created with this step."""
+    """Find the contract that an interrupted run of `deployer` deployed with `creation`."""
     found = await anext(_recent_creations(platform, name, creation, deployer), None)
     return None if found is None else found.address
 

@@ -140,12 +140,10 @@ class OfferingPage:
         return self.reading.terms.hard_cap_shares - self.reading.totals.subscribed_shares
 
     def usd6(self, shares: int) -> int:
-        """The price of this number of shares."""
         return shares * self.reading.terms.price_usd6
 
     @property
     def acceptance(self) -> str:
-        """Describe the progress of the acceptance test."""
         totals, ends_with = self.reading.totals, self.reading.test_ends_with
         accepted = (
             f"{totals.accepted_gpus:,} of {totals.planned_gpus:,} GPUs have passed their test."

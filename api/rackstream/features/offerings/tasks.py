@@ -49,7 +49,7 @@ from rackstream.types import Address, ClusterId, Epoch
 _log = structlog.get_logger(__name__)
 
 TEST_VALID_SECONDS: Final = 7 * SECONDS_A_DAY
-"""The hardware is tested again after this time. A passed test allows lending twice as long."""
+"""The keeper retests the hardware after this time: half the time for which a pass allows loans."""
 
 _PARALLEL_CALLS: Final = 16
 
@@ -136,7 +136,7 @@ class OfferingTasks(TaskFinder):
         if await self._is_test_wanted(state, totals, vehicle, block.time):
             tests = await self._acceptance(vehicle, block.time)
         if (payments or tests) and pending_payee(await self._pending.read(vehicle, block.number)):
-            # If the Vehicle holds the payment itself, test now: a later test could end too late.
+            # The Vehicle itself withholds the payment, so test now: a later test may end too late.
             is_held = await governance_of(vehicle) and await vehicle.read("isPayeeChanging")
             if not is_held:
                 return allotments
@@ -152,7 +152,7 @@ class OfferingTasks(TaskFinder):
         return [_task(f"record-delivery/{vehicle.address}/{state:d}/{totals.accepted_gpus}", step)]
 
     async def _allotments(self, cluster_id: ClusterId, now: int) -> list[Task]:
-        """Tasks that allot shares. The holding rules may admit an investor they refused before."""
+        """Return tasks that allot shares. Investors who were refused before are retried."""
         # Another keeper may have made the allotment since the search.
         waiting = await plans.without_shares(
             self._offering, cluster_id, self._waiting.get(cluster_id, [])

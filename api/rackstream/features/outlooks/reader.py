@@ -58,7 +58,7 @@ class Prospects:
 
 
 class OutlookReader:
-    """Reads outlooks with the readers of `notices`. Raises UnknownCluster or a chain's errors."""
+    """Reads clusters' outlooks. Its methods raise UnknownCluster or the chain client's errors."""
 
     def __init__(self, notices: NoticeReader, trades: TradeCache, leases: LeaseCache) -> None:
         self._notices, self._trades, self._leases = notices, trades, leases
@@ -201,7 +201,7 @@ def _outlook(
 
 
 def _measured(deal: Deal, price_usd6: int, income: IncomeSources) -> Outlook:
-    """The outlook that reproduces the measured income and energy, with busy hours as hours sold."""
+    """Build an outlook from the measured income and energy. Busy hours count as hours sold."""
     # Leases also pay for GPUs that stand idle.
     busy_bps = income.busy_gpu_seconds * BPS // (income.contracted_gpu_seconds or 1) or BPS
     sold = income.hours * deal.terms.gpu_count * busy_bps

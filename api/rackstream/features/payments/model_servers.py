@@ -252,7 +252,7 @@ async def probe_kind(ask: Ask, model: str) -> Kind | None:
 
 
 async def measure_template(ask: Ask, model: str, report: Report | None) -> int:
-    """An upper bound of the tokens that the server adds to a chat, with or without tools."""
+    """Return an upper bound of the tokens that the server's chat template adds to a prompt."""
     if report is not None and report.software is Software.OLLAMA:
         return report.preamble_bytes
     answers = [await ask(*probe(Kind.CHAT, model, **more)) for more in ({}, {"tools": [_TOOL]})]

@@ -89,7 +89,7 @@ class PaidRequest:
 
     @property
     def listed(self) -> tuple[list[Part], list[Part]]:
-        """The parts to list singly, and the smallest holders' parts, which the page sums up."""
+        """Split the payment's parts into those listed singly and those summed (small holders)."""
         holders = [part for part in self.trace.parts if part.place is Place.HOLDER]
         holders.sort(key=lambda part: (self.is_visitors(part), part.amount), reverse=True)
         others = [part for part in self.trace.parts if part.place is not Place.HOLDER]

@@ -153,7 +153,7 @@ async def get_revoke_key(request: Request, session: str = "") -> Response:
 async def _session(
     request: Request, key: str, limit_usd6: int, days: int
 ) -> tuple[Address, Address, int, int]:
-    """Key, gateway, limit and expiry of a session at the pages' gateway."""
+    """Return a new session's key, gateway account, limit and expiry, for the site's gateway."""
     site = site_of(request)
     gateway = site.find(GatewayReader)
     if gateway is None:

@@ -34,7 +34,7 @@ ROLES: Final = {
     "arbiter": roles.ARBITER_ROLE,
     "admin": roles.ADMIN_ROLE,
 }
-"""The roles with one holder, by their field of `RoleHolders`."""
+"""The roles that have a single holder, keyed by their field name in `RoleHolders`."""
 
 _ROLES_TEXT: Final = "Grant the missing roles to contracts and accounts."
 _HANDOVER_TEXT: Final = "Give up your admin role."
@@ -62,11 +62,9 @@ class RoleHolders:
 
     @classmethod
     def all_to(cls, address: Address) -> RoleHolders:
-        """Give all roles to one account."""
         return cls(**dict.fromkeys(ROLES, address), kyc_providers=(address,))
 
     def grants(self) -> list[tuple[int, Address]]:
-        """All grants as (role, account)."""
         return [
             *((role, getattr(self, name)) for name, role in ROLES.items()),
             *((roles.KYC_PROVIDER_ROLE, provider) for provider in self.kyc_providers),
@@ -114,10 +112,10 @@ async def deploy(
     holders: RoleHolders,
     dispute_window_seconds: int = DISPUTE_WINDOW_SECONDS,
 ) -> Plan:
-    """Plan the next contract, and after the last one the roles. Only a new deployment gets the
-    dispute window.
+    """Plan the deployment of the next missing contract or, if none is missing, the role grants.
 
-    Raises DeploymentError if roles are missing and `sender` is not the admin.
+    `dispute_window_seconds` applies only to a new deployment. Raises DeploymentError if roles are
+    missing and `sender` is not the admin.
     """
     missing = missing_contracts(platform)
     terms = _terms(platform, holders, dispute_window_seconds)

@@ -49,7 +49,7 @@ class ClusterSupply:
     max_holding: int = 0
 
     def fill(self, budget_usd6: int) -> list[Take]:
-        """The trades that the budget pays for. Each would also succeed on its own."""
+        """Return the trades that fit the budget. Each is valid even if the others are not made."""
         takes, sold, bought = [], Counter[Address | bytes](), 0
         for offer in self.offers:
             terms, seller = offer.terms, self.sellers[offer.terms.maker]

@@ -20,7 +20,7 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""The client follows at most this many contracts, so that they do not displace its others."""
+"""With more contracts than this, none is added to the client's followed ones, to leave it room."""
 
 _Events = tuple[DecodedEvent, ...]
 

@@ -232,7 +232,7 @@ class PurchasePlanner:
         async def is_tagged(trade: ShareTrade) -> bool:
             request = self._platform.client.request
             sent = await request("eth_getTransactionByHash", [to_hex(trade.tx_hash)])
-            # A Safe's transaction contains the call. If the node has pruned it, assume a match.
+            # Search the whole input, since a Safe wraps the call. A pruned transaction matches.
             return sent is None or purchase.tag.hex() in sent["input"].lower()
 
         tagged = await map_concurrently(is_tagged, [trade for _, trade in bought], PARALLEL)

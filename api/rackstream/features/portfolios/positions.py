@@ -194,7 +194,7 @@ class Default(NamedTuple):
     bid_usd6: int
 
     def covered_down(self, lent: LentReading, usd6: int) -> int:
-        """A lender's part of an amount that repays the loans by seniority."""
+        """Return what the lender would get if `usd6` repaid the loans in order of seniority."""
         for address, debt in self.debts_usd6.items():
             if address == lent.loan and debt:
                 return lent.owed_usd6 * min(max(usd6, 0), debt) // debt

@@ -15,7 +15,7 @@ DECIMALS: Final = 8
 """Decimal places of converted amounts: enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
-"""The maximum age of the rate for present amounts. After Easter, the ECB's newest is this old."""
+"""The oldest rate used for current amounts. The ECB's newest rate reaches this age at Easter."""
 
 MISSING: Final = "missing"
 

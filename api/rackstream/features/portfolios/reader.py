@@ -217,7 +217,7 @@ class PortfolioReader:
         return dict(zip(held, await map_concurrently(read, held, PARALLEL), strict=True))
 
     async def _auction_price_down(self, reading: BlockReader, cluster_id: ClusterId) -> int | None:
-        """The holders' proceeds per share from a leading bid that can buy the cluster."""
+        """Return the proceeds per share if the leading bid wins; None if no bid can win."""
         sale = await self.accounts.notices.sale(reading.block, cluster_id)
         division = sale.winning_division(reading.block.time) if sale else None
         share = (await reading.cluster(cluster_id)).share

@@ -140,7 +140,7 @@ class PriceUnit:
 
 
 def _moneys(text: str) -> set[str]:
-    """The currency of a text's unit or, without a unit, those it names, as in `SpotPriceDKK`."""
+    """Return the currency of the text's unit, or else any that it mentions (`SpotPriceDKK`)."""
     if unit := PriceUnit.find(text):
         return {unit.money}
     words = {word.casefold() for word in _MONEY.findall(text) if word != "CT"}  # Connecticut

@@ -27,7 +27,7 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""A limit above all wholesale price caps. It lets 8,512 ct/kWh be read as a decimal comma."""
+"""Above every wholesale price cap. It rules out reading 8,512 ct/kWh as 8512 instead of 8.512."""
 
 _DISPATCH_SECONDS: Final = 300
 """Markets dispatch every five minutes. NYISO also publishes prices between those times."""
@@ -53,7 +53,7 @@ class PowerPrices:
 
     @property
     def epochs(self) -> range:
-        """The hours from the first whole one to that of the last price."""
+        """Return the epochs covered, from the first complete hour to the last price's hour."""
         first, last = min(self.by_time), max(self.by_time)
         if self.is_end:
             first -= _step(sorted(t for t in self.by_time if t <= first + EPOCH_SECONDS))
@@ -93,7 +93,7 @@ class PowerPrices:
         return (time - self.is_end) // EPOCH_SECONDS
 
     def _change_of_length(self, times: Sequence[int]) -> str:
-        """Advice for a file whose first or last hours have longer intervals than the others."""
+        """Return advice if the length of the file's intervals changes exactly once; else ""."""
         steps: dict[int, int] = {}
         for time in times:
             epoch = self._epoch_of(time)

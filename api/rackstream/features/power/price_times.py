@@ -74,9 +74,9 @@ class PriceTimes:
         self.notes: list[str] = []
 
     def parse(self, cells: Sequence[TimeCells]) -> tuple[list[int], list[str], bool]:
-        """Each row's Unix second, its time and zone in words, and whether times end intervals.
+        """Parse the rows' times. Raises TableRefused with the row and the remedy.
 
-        Raises TableRefused with the row and the remedy.
+        Returns their Unix seconds, their descriptions, and whether they mark the ends of intervals.
         """
         if stated_stamps(self._rows) not in (None, self._stamps):
             self.notes.append(f"stamps={self._stamps} replaces what the file says.")
@@ -109,7 +109,7 @@ class PriceTimes:
             self.notes.append(f"The time zone {shown(stated)} is unclear, so --zone applies.")
 
     def _with_ends_of_days(self, cells: Sequence[TimeCells]) -> Sequence[TimeCells]:
-        """Rewrite 00:00 as 24:00 if most such rows are next to the last hour of the same date."""
+        """Rewrite 00:00 as 24:00 if most midnight rows are next to their date's last hour."""
         votes = 0
         for cell, other in (*pairwise(cells), *pairwise(cells[::-1])):
             found = _MIDNIGHT.search(cell.time)
@@ -247,10 +247,10 @@ class PriceTimes:
         )
 
     def _counted(self, midnight: int, hours: list[int], length: int) -> dict[int, int]:
-        """The Unix second of each hour on a complete day of 23 or 25 hours; empty on other days.
+        """Map hour numbers to Unix seconds on a complete day of 23 or 25 hours; else return {}.
 
-        Suppliers number such days in several ways, but always in order of time. The exception is a
-        repeated hour that is numbered 25, which is recognised by the position of its rows.
+        Suppliers number these hours in several ways, but the numbers rise with time. The exception
+        is a repeated hour numbered 25, which is placed by the position of its rows.
         """
         if self._zone is None:
             return {}
@@ -278,8 +278,8 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Apply the flag that marks a repeated hour. If other hours have it, it means summer
-        time."""
+        """Mark the flagged times as the repeated hour at the end of summer time. Ignore the flags
+        if any is on a time that occurs only once, because they then mean summer time."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]
@@ -320,6 +320,6 @@ class PriceTimes:
 
 
 def _zone_name(cell: TimeCells) -> str:
-    """The zone's name: from behind the time, or else from the column of zones."""
+    """Return the zone name that follows the time, or else the value in the zone column."""
     found = _ZONE_NAME.search(cell.time)
     return found[1] or found[2] if found else cell.zone

@@ -30,7 +30,7 @@ _OFFSET: Final = re.compile(
 
 
 def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
-    """The zone that a text names. An abbreviation means the `given` zone, if that uses it."""
+    """Parse the time zone in a text; None if unclear. `given` resolves ambiguous abbreviations."""
     if len(places := _PLACE.findall(text)) == 1:
         with suppress(ZoneInfoNotFoundError, ValueError, OSError):
             return ZoneInfo(places[0])

@@ -113,7 +113,7 @@ def samples(report: Mapping[str, Any]) -> list[ProvenSample]:
 
 
 def require_subject(report: Mapping[str, Any], cluster_id: int, epoch: int) -> None:
-    """Raise InvalidInput for an answer about another cluster or epoch, whose proofs would pass."""
+    """Raise InvalidInput if the report is for another cluster or epoch, even with valid proofs."""
     bound = binding(report)
     found = ClusterFigures.unpack(bound.figures).cluster_id, bound.epoch
     if found != (cluster_id, epoch):
@@ -160,7 +160,7 @@ async def _transaction(
 
 
 async def _check_counted(platform: Platform, bound: Binding, packed: int, from_block: int) -> Check:
-    """Check that the contract uses the returned figures, or explain why it uses others."""
+    """Check that the contract uses the reporter's figures, or that events explain why not."""
     figures = ClusterFigures.unpack(bound.figures)
     events = platform.oracle.newest_first(
         ["FiguresPosted", "FiguresFinal", "EnergyLapsed", "FiguresHeld", "FiguresSettled"],

@@ -81,7 +81,7 @@ def read_allocations(
 
 
 def _holder(wallet: str, row: int, rows: Rows, find: Callable[[str], Signer]) -> Address | None:
-    """The wallet's address; None in a row of totals. A valid address beats a name like Total."""
+    """Return the row's address; None for a totals row. A valid address overrides a Total label."""
     if is_total(wallet):
         return None
     try:

@@ -225,7 +225,7 @@ async def pledge(
     until: int | None = None,
     assignment: tuple[int, Address] | None = None,
 ) -> Plan:
-    """Pledge `amount` more shares. `assignment` names how many pay their income to which payee."""
+    """Pledge `amount` more shares. `assignment` is (shares, payee): the payee gets their income."""
     share = await platform.share(cluster_id)
     text = f"Pledge {shares(amount)} shares of cluster {cluster_id} to {taker}."
     if until is None:

@@ -213,7 +213,7 @@ class TradePlanner:
         return takes
 
     async def steps(self, taker: Address, takes: Sequence[Take], tag: bytes = b"") -> list[Step]:
-        """The trades' steps, after an approval if one is needed. The contract ignores the `tag`."""
+        """Build an approval, if needed, and a step per trade. `tag` is appended to each trade."""
         first, units, cost = takes[0].offer.terms, units_of(takes), cost_of(takes)
         if first.is_sale:
             if cost > (held := await self._coin.balance_of(taker)):
@@ -360,8 +360,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """The offers at most FAR_PERCENT worse than the market price or, in a thin market, than the
-    best offer. An order for a specific offer has no such limit."""
+    """Yield offers until one is over FAR_PERCENT worse than the market price. A thin market uses
+    the best offer's price instead. An order for a specific offer has no such limit."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
@@ -382,9 +382,9 @@ def _check_draft(draft: OfferDraft) -> None:
 
 
 class TradeCheck:
-    """Checks one account's trade with one offer. For `makers_funds` see ShareOfferReader.
+    """Checks a taker's trade with one offer. `makers_funds` is the maker's usable balance.
 
-    A trade that `is_later` in its order need not reach the taker's minimum holding by itself.
+    `is_later` marks an order's later trades, which need not reach the minimum holding on their own.
     """
 
     def __init__(

@@ -55,10 +55,10 @@ _NO_IS_SILENCE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """One call of a proposal. If it consents or objects to a Vehicle's call, that is `call`.
+    """Describes one call of a proposal. `call` is the Vehicle call that it answers, if any.
 
-    `effect` says what changes in dollars, and `rule` who else has a say. Both describe the present,
-    so they are empty once a proposal is over.
+    `effect` states the change in dollars. `rule` states which offices also decide. Both describe
+    the present, so they are empty once the proposal is over.
     """
 
     title: str

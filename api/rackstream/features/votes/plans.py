@@ -269,7 +269,8 @@ def _call_of(seat: Seat, wanted: Answer | TrusteeRequest) -> VehicleCall:
 
 
 async def _qualify(platform: Platform, seat: Seat, proposer: Address) -> Step | None:
-    """The delegation that a proposer needs first. Raises VoteRefused if it gives too few votes."""
+    """Return the self-delegation that `proposer` needs, if any. Raises VoteRefused if it would
+    still have too few votes."""
     trustee = roles.over(roles.TRUSTEE, seat.cluster_id)
     if await seat.vehicle.sponsor() == proposer:
         return None

@@ -17,13 +17,14 @@ from rackstream.features.offerings.contract import Consent, Office, Vehicle, fir
 from rackstream.types import Address
 
 MAX_PROPOSED: Final = 50
-"""The most calls to read that lack both trustee's and holders' consent. The newest are read."""
+"""How many of the newest calls are read. Calls that trustee or holders agreed to are always
+read."""
 
 _PARALLEL_CALLS: Final = 8
 _MISSING: Final = "Vehicle_ConsentMissing"
 
 WITHOUT_HOLDERS: Final = frozenset({CallKind.OTHER, CallKind.DISMISS_OPERATOR})
-"""Calls that need no holders' consent. In release 0.4.0, only `_NEED_HOLDERS` needed it."""
+"""Kinds of calls that need no consent of the holders. Release 0.4.0 uses `_NEED_HOLDERS`."""
 _NEED_HOLDERS: Final = frozenset(
     {
         CallKind.APPOINT_OPERATOR,

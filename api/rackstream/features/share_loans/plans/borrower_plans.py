@@ -67,7 +67,7 @@ async def _plan_borrowing(
         raise ShareLoanRefused(
             f"The offer has {price(offer.left_usd6)} left.", limit=offer.left_usd6
         )
-    # With more shares than exist, the call checks the offer and the parties, and then reverts.
+    # Simulate with too many shares: the contract checks offer and parties before it rejects them.
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
     end = await context.simulate("borrow", *probe, until=(*_TOO_MANY_SHARES, _NOT_ADMITTED))
     if end and end.name == _NOT_ADMITTED:
@@ -102,7 +102,7 @@ async def _outlook(
     amount_usd6: int,
     units: int,
 ) -> str:
-    """Warnings that compare income with interest, and the auction's start with the last trade."""
+    """Compare the shares' income with the interest, and add warnings about an auction."""
     client, terms = context.contract.client, offer.terms
     value = await context.reader.values.read(loan.cluster_id, await client.block())
     assert value is not None, "the borrower has shares"

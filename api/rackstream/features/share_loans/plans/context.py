@@ -130,7 +130,7 @@ class ShareLoanContext:
         approval: Step | None = None,
         **fields: Any,
     ) -> Plan:
-        """Plan a call, with the plan's `fields`. It is simulated unless it needs an approval."""
+        """Plan a contract call, and simulate it unless `approval` is given. `fields` go to Plan."""
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text)

@@ -43,7 +43,7 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's open offers and loans. Anyone can borrow REAL_USD6 at `lowest_rate_bps`."""
+    """A cluster's counts of open offers and loans, and the best public rate for REAL_USD6."""
 
     cluster_id: ClusterId
     offers: int
