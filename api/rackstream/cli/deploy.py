@@ -138,8 +138,8 @@ async def deploy(
 
 
 async def _open_record(run: Run, discard: bool) -> None:
-    """Complete the record after an interrupted run, and verify it. With `discard`, start a new one,
-    which replaces the file before the first transaction."""
+    """Record any contracts that an interrupted run created, then verify the record. With `discard`,
+    start a new record; this is allowed only if the old one belongs to an earlier local chain."""
     from rackstream.chain import deployments
     from rackstream.chain.record import recording, verification
     from rackstream.errors import DeploymentError
@@ -160,8 +160,8 @@ async def _open_record(run: Run, discard: bool) -> None:
 async def _holders(
     run: Run, kyc_providers: Sequence[Address], **named: Address | None
 ) -> RoleHolders:
-    """Choose each role's holder: the named account, else its newest holder, else (on a local chain)
-    the deployer."""
+    """Choose each role's holder: the account in `named`, or else the role's newest holder. If there
+    is neither, use the deployer on a local chain, and raise UsageError elsewhere."""
     from rackstream.chain.roles import KYC_PROVIDER_ROLE
     from rackstream.features.platform.reader import holders_by_role
     from rackstream.features.platform.rollout import ROLES, RoleHolders, has_roles

@@ -33,8 +33,8 @@ class Creation:
 
 
 async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]:
-    """The creations of recorded contracts and offered clusters, and the contracts that cannot be
-    exported because no transaction created them from a release."""
+    """Find how each contract was created, including those of offered clusters. Return the
+    creations, and a message for each contract whose creation code matches no release."""
     found, skipped = [], []
     async for name, address, block, tx_hash in _contracts(platform):
         # Nodes keep old blocks longer than their index of transactions.

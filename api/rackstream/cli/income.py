@@ -81,7 +81,7 @@ async def claim(
 def _say_claims(
     run: Run, sent: Sent, shares: Mapping[ClusterId, ClusterShare], owner: Address, name: str
 ) -> bool:
-    """Print the owner's payments in the events with this name; False if there are none."""
+    """Print each payment to `owner` in the events called `name`. Return whether there was any."""
     from rackstream.formatting import price
 
     claims = []

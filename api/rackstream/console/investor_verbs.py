@@ -51,7 +51,7 @@ _FIRST_VERBS: Final = ("clusters", "buy", "portfolio", "claim", "help")
 
 
 def _verb(example: str) -> Callable[[Function], Function]:
-    """Declare a method as a verb. Without a docstring, it has that of the library's verb."""
+    """Declare a method as a verb. Its docstring defaults to that of `PlatformClient`'s method."""
 
     def declare(method: Function) -> Function:
         _EXAMPLES[method.__name__] = example

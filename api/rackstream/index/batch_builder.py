@@ -88,8 +88,8 @@ async def build_batch(
     logs: Sequence[Log],
     times: Mapping[int, int],
 ) -> IndexBatch:
-    """Build the index rows for `logs`, which are oldest first and contain all events of these
-    contracts in their blocks. `times` has the blocks' Unix seconds."""
+    """Build the index rows for `logs`. The logs must be sorted oldest first, and cover whole
+    blocks. `times` maps each block number to its Unix time."""
     batch = IndexBatch()
     replayed = list[_Replayed]()
     for log in logs:
@@ -189,7 +189,7 @@ def _pay(batch: IndexBatch, item: _Replayed, kind: str, account: Address, paid_t
 
 
 def _last_successor(ledger: ShareReplay, account: Address) -> Address:
-    """The account that is paid: if a payee's wallet was lost, the one that replaced it."""
+    """Follow the replacements of a lost wallet. Return the last, or `account` if it has none."""
     known = ledger.accounts.get(Earner(account))
     if known is None or known.successor is None:
         return account

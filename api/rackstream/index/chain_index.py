@@ -99,10 +99,10 @@ class ChainIndex:
             await self._database.close()
 
     async def held_clusters(self, account: Address, block: Block) -> list[ClusterId] | None:
-        """The clusters in which an address ever held shares, up to a final block.
+        """Return the clusters in which `account` ever held shares, up to a final block.
 
-        None if the index cannot answer within a second, or differs from a contract. While the index
-        reads old events, the answer comes without waiting.
+        Returns None if the index differs from a contract, or does not reach `block` within a
+        second. After such a timeout, calls do not wait until the index has caught up.
         """
         if not self._is_open or self._comparison.different:
             return None

@@ -162,7 +162,7 @@ class ChainIndexer:
     # -- events -----------------------------------------------------------------------------------
 
     async def _catch_up(self, behind: Sequence[IndexedContract], position: IndexedBlock) -> None:
-        """Read the next range of the contracts that are furthest behind."""
+        """Index the next block range for those contracts that are furthest behind."""
         starts = sorted({row.next_block for row in behind if row.next_block is not None})
         first = starts[0]
         chosen = {contract.address: contract for contract in behind if contract.next_block == first}
@@ -214,9 +214,9 @@ class ChainIndexer:
     async def _logs(
         self, addresses: Sequence[Address], first: int, last: int
     ) -> tuple[list[Log], int]:
-        """Read the events of whole blocks, and return them with the last block read.
+        """Return the logs of blocks `first` to `last`, and the last block that was read.
 
-        Reading stops at a limit, because a range that grew in a quiet period can hold many events.
+        To limit memory, stop at a block boundary after more than 2 × RANGE_EVENTS logs.
         """
         found = list[Log]()
         async for log in self._client.past_logs(
@@ -234,7 +234,6 @@ class ChainIndexer:
             self._range_blocks = min(blocks * 2, MAX_BLOCKS)
 
     async def _blocks_of(self, logs: Sequence[Log]) -> list[IndexedBlock]:
-        """The blocks of these events, in order."""
         by_number = {log.block_number: log for log in logs}
 
         async def block(log: Log) -> IndexedBlock:

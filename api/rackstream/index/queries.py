@@ -105,8 +105,8 @@ class EventPosition:
 
 @dataclass(frozen=True, slots=True)
 class ClusterDay:
-    """The split of a cluster's income on one day. An amount is negative if more was released than
-    set aside: escrow of the operator, or the reserve of a retired cluster."""
+    """The split of a cluster's income on one day. An amount is negative if more money left the
+    operator's escrow, or a retired cluster's reserve, than was added to it."""
 
     day: date
     operator_usd6: int
@@ -168,7 +168,7 @@ class IndexQueries:
 
     @asynccontextmanager
     async def together(self) -> AsyncIterator[IndexQueries]:
-        """Queries that share one transaction, and so see the same state. Run them sequentially."""
+        """Yield queries that share one database snapshot. Do not run them concurrently."""
         async with self._snapshot() as index:
             queries = copy(self)
             queries._shared = index
@@ -256,7 +256,7 @@ class IndexQueries:
     async def collections(
         self, cluster_id: ClusterId, limit: int, until: IndexedBlock
     ) -> list[Collection]:
-        """The newest payments for requests among a cluster's latest events, newest first."""
+        """Return a cluster's inference payments, newest first. Only recent events are searched."""
         events = contract_abi("InferencePayments").events
         topics = [events[name].topic for name in ("IncomeAllocated", "RoyaltyAllocated")]
         async with self._snapshot() as index:
@@ -292,9 +292,9 @@ class IndexQueries:
         last: date | None = None,
         until: IndexedBlock | None = None,
     ) -> list[AccountDay]:
-        """An account's income on each of these days, by day and cluster. Days without income are
-        left out. The income of lost wallets that it has replaced is included. `until` is the last
-        block that counts (default: the last one in the index)."""
+        """Return an account's income by day and cluster, for `days` days ending on `last`. Days
+        without income are omitted. Income of lost wallets that the account replaced is included.
+        Blocks after `until` (default: the last indexed block) are ignored."""
         async with self._snapshot() as index:
             position = until or await _position(index)
             calendar = _days(position, days, last)

@@ -54,7 +54,7 @@ class Cache(Generic[_Read]):
 
 
 class KeyedCache(Generic[_Key, _Read]):
-    """A `Cache` of `read` for each key; at most `size` of them are kept."""
+    """Caches the result of `read` per key. Beyond `size` keys, the oldest is evicted."""
 
     def __init__(
         self, read: Callable[[_Key], Awaitable[_Read]], size: int, seconds: float = math.inf

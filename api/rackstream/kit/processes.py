@@ -77,7 +77,7 @@ class Service(Protocol):
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that are free now, and that no outgoing connection can take later.
+    """Return `count` free ports outside the range that outgoing connections use.
 
     No port is returned twice, because the first caller's server may not have started yet.
     """

@@ -23,7 +23,7 @@ from rackstream.types import Address, ClusterId
 _log = structlog.get_logger(__name__)
 
 REPORTERS_SECONDS: Final = 600
-"""The time for which a keeper leaves a task to the reporters."""
+"""How long a keeper waits for the reporters to do a task before it does the task itself."""
 
 _MAX_DUE: Final = 32
 """The maximum number of a finder's tasks simulated before each transaction. The rest wait."""
@@ -104,9 +104,9 @@ class TaskFinder:
         return ()
 
     async def due(self) -> list[Task]:
-        """The tasks to send now; called before each transaction.
+        """Return the tasks to send now. The keeper calls this before each transaction.
 
-        By default, the planned tasks that the contracts accept. The others are dropped.
+        By default, simulate the planned tasks, drop those that revert, and return the rest.
         """
         due: list[Task] = []
         planned = self.planned

@@ -49,7 +49,7 @@ class Order:
 
     def __init__(self, call: Call, runner: object) -> None:
         self._call = call
-        # The runner closes its connection once nothing refers to it.
+        # Hold a reference, because the runner closes its connection when garbage-collected.
         self._runner = runner
         self._is_sent = False
         self._shown_lines = 0

@@ -99,7 +99,7 @@ class Result(Model):
 
 
 class Cluster(ListedCluster):
-    """A cluster with its market. A price needs $1,000 on offer, and is None otherwise."""
+    """A cluster with its market data. Ask and bid are None unless $1,000 is on offer."""
 
     ask_usd6: int | None
     bid_usd6: int | None
@@ -159,7 +159,7 @@ class Portfolio(Result, PortfolioAnswer):
 
 
 class Pledge(Model):
-    """Shares pledged to `taker`, in 10⁻⁶ share. The income of `assigned` goes to `payee`."""
+    """Shares pledged to `taker`, in 10⁻⁶ share. `assigned` of them earn income for `payee`."""
 
     cluster_id: int
     taker: str

@@ -181,7 +181,7 @@ class Year:
             raise OutOfRange("year", self.number, FIRST_YEAR, LAST_YEAR)
 
     def days(self) -> list[date]:
-        """The days, and the first one of the next year."""
+        """Return every day of the year, followed by 1 January of the next year."""
         first = date(self.number, 1, 1)
         count = (date(self.number + 1, 1, 1) - first).days
         return [first + timedelta(days=number) for number in range(count + 1)]
@@ -194,7 +194,6 @@ class Year:
         return self.time(at).year == self.number
 
     def time(self, at: int) -> datetime:
-        """A Unix second as the zone's time."""
         return datetime.fromtimestamp(at, self.zone)
 
 
@@ -207,8 +206,8 @@ def parse_zone(name: str) -> ZoneInfo:
 
 
 def days_of(year: Year, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:
-    """The days with income. `totals` has the total earned, in whole units, at the start of each day
-    in `Year.days`, as far as it is known."""
+    """Return a row for each day with income. `totals` is the cumulative income at the start of each
+    day in `Year.days`, in 10⁻⁶ dollars. It may end before the year does."""
     return [
         EarnedDay(day, share, source, after - before)
         for day, before, after in zip(year.days(), totals, totals[1:], strict=False)

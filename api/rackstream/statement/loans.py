@@ -2,7 +2,7 @@
 
 A loan pays both as one amount. Its events are replayed as `contracts/finance/Facility.sol` does:
 
-1. A repayment covers interest first. The lender has the part of it that its vault shares have.
+1. A repayment covers interest first. Lenders share it in proportion to their vault shares.
 2. A claim pays the interest that the lender has received and not claimed, rounded down. The rest is
    principal.
 3. The loan's interest and principal, and the lender's claims, must equal the contract's figures.
@@ -55,7 +55,7 @@ class LoanPayouts(EventReader):
         try:
             return await self._loans.facilities(cluster_id, self._to)
         except (ContractReverted, UndecodableAnswer):
-            # An issuer that is no working Vehicle has no loans, and must not stop all statements.
+            # The issuer is not a working Vehicle, so it has no loans. Do not fail the statement.
             return ()
 
     async def _payouts(

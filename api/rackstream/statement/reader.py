@@ -295,7 +295,7 @@ class _History:
         self._now = 0
         self._incomes = {source: EarnedIncome() for source in Source}
         self._totals: dict[Source, list[int]] = {source: [] for source in Source}
-        # Payee and units by owner and taker.
+        # Maps (owner, taker) to (payee, assigned units).
         self._assigned: dict[tuple[Address, Address], tuple[Address, int]] = {}
 
     def advance(self, to: int) -> None:
@@ -391,7 +391,7 @@ def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]
 async def _loans_of(
     payments: ShareLoanPayments, share: Share, own: set[Address], events: Iterable[DecodedEvent]
 ) -> dict[Address, ShareLoanId]:
-    """The loan wallets of `own` that ever received shares, with their loans."""
+    """Map loan wallets to their loans, for borrowers in `own`. Skip those that never got shares."""
     receivers = {event.fields["to"] for event in events if event.name == "Transfer"}
     loans = [ShareLoanId(share.cluster_id, borrower) for borrower in sorted(own)]
     by_wallet = {await payments.wallet_of(loan): loan for loan in loans}
@@ -399,9 +399,9 @@ async def _loans_of(
 
 
 def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
-    """The loan wallets, and the wallets whose income they inherited.
+    """Return the loan wallets, and the lost wallets that they replaced.
 
-    If a legal order replaced a loan wallet, its income is in the replacement's statement.
+    A loan wallet that was itself replaced is omitted: its income is in its successor's statement.
     """
     lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
     kept = [wallet for wallet in loan_wallets if wallet not in lost]

@@ -2,7 +2,7 @@
 
 - A repayment's event names its interest and its principal. A debt that the lender forgave has the
   same event, but is no payment, and is left out.
-- A payment that the stablecoin refused is the borrower's at once, and the lender's when it arrives.
+- If the stablecoin refused a payment, it counts for the borrower at once, for the lender when paid.
 - Each loan's principal, and what is owed to a lender, must equal the contract's figures.
 
 The income of a loan wallet is in the share's events, which `reader.py` reads.
@@ -87,7 +87,7 @@ class ShareLoanPayments(EventReader):
         return payouts if own else None
 
     async def _events_of(self, loan: ShareLoanId) -> list[DecodedEvent]:
-        """A borrower's loans, repayments and sales in a cluster, checked against its principal."""
+        """Return a loan's events. Raises MissingEvents if they do not add up to its principal."""
         events = await self._events(
             self._loans, ("Borrowed", "Repaid", "Sold"), self._start, self._to,
             word(loan.cluster_id), address_word(loan.borrower),

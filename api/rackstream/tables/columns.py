@@ -159,7 +159,7 @@ class HeaderCells:
 
 @lru_cache(maxsize=1_024)
 def name_and_unit(text: str) -> tuple[str, str]:
-    """`("value", "%")` for `Value [%]`: without case, spaces, underscores and hyphens."""
+    """Split `Value [%]` into `("value", "%")`. Names lose case, spaces, `_` and `-`."""
     name = text.strip()[:_MAX_NAME].translate(_BRACKETS)
     unit = ""
     if found := _UNIT.search(name):

@@ -24,7 +24,7 @@ MAX_BYTES: Final = 10**10
 """The maximum size of an unpacked CSV file."""
 
 _MAX_LINE: Final = 2**20
-"""The maximum length of a line. A longer one is split, and then fails the count of cells."""
+"""The maximum length of a line. Longer lines are split, and then refused for their cell count."""
 
 _SNIFFED_BYTES: Final = 512
 _GZIP: Final = b"\x1f\x8b"
@@ -60,13 +60,12 @@ def table_lines(path: Path, columns: Sequence[Column], layout: Layout = NO_LAYOU
 def open_tables(
     path: Path, columns: Sequence[Column], layout: Layout = NO_LAYOUT
 ) -> Iterator[dict[str, Iterator[str]]]:
-    """The lines, as CSV, of each sheet that has `columns`, by its title; "" for a CSV file.
+    """Yield the CSV lines of each sheet that has `columns`, keyed by title ("" for a CSV file).
 
-    The file's content decides how it is read, not its name. Bytes that are not UTF-8 become
-    surrogates, so that only cells that are used need to be readable.
+    The format is detected from the content, not the file name. Invalid UTF-8 bytes become
+    surrogates, so that they do no harm in unused cells.
 
-    Raises:
-        TableRefused: The file cannot be read, is damaged, too long or no table; names the row.
+    Raises TableRefused, with the row, if the file is unreadable, damaged, too long or not a table.
     """
     try:
         with path.open("rb") as file:

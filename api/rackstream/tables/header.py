@@ -45,7 +45,7 @@ class Header:
 
     @classmethod
     def find(cls, lines: Sequence[str], columns: Sequence[Column]) -> Header:
-        """The best header within a table's first lines. It may lack columns."""
+        """Return the best header in a table's first lines, even if required columns are missing."""
         required = [column for column in columns if column.is_required]
         if all(column.position for column in required):
             return cls._above_data(lines, columns, required)
@@ -121,7 +121,8 @@ class Header:
         return f"column {name} is missing; the header is {self._shown}: {remedy}"
 
     def _score(self) -> tuple[bool, int, int, int]:
-        """Rate a header by its number of columns, then by its names. The first row wins a tie."""
+        """Return a sort key. Complete headers rank highest, first by how usual their names are.
+        Incomplete ones rank first by the number of wanted columns that they have."""
         found = {places[0].index for places in self.places.values() if places}
         ranks = sum(place.rank for place in self.required)
         if self.is_complete:
@@ -132,7 +133,7 @@ class Header:
     def _above_data(
         cls, lines: Sequence[str], columns: Sequence[Column], required: Sequence[Column]
     ) -> Header:
-        """Find the header of columns that are given by position: the row above the first data."""
+        """Return the row above the first data as the header. Used for columns given by number."""
         # Try commas last, because they also occur within numbers.
         for separator in reversed(SEPARATORS):
             above: list[str] = []

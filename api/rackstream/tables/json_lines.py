@@ -21,7 +21,7 @@ def is_json(start: Sequence[str]) -> bool:
 
 
 def json_names(start: Sequence[str]) -> list[str]:
-    """The keys in the first lines. Those of inner objects count too: `usage` has the tokens."""
+    """Return the JSON keys in these lines, including nested ones such as those in `usage`."""
     return list({key: None for _, cells in _objects(start, ".") for key in cells})
 
 

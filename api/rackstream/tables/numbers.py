@@ -104,10 +104,10 @@ def is_rounded(text: str) -> bool:
 
 
 def parse_count(text: str, separator: str, mark: str | None = None) -> int | None:
-    """A whole number; None for any other text. `mark` is the decimal mark, if the user gave it.
+    """Parse a whole number; None for any other text. `mark` is the user's decimal mark, if any.
 
-    Where commas separate the table's cells, a comma within one separates thousands. Elsewhere,
-    2.000 and 2,000 are ambiguous.
+    Without `mark`, a comma-separated file is assumed to use the decimal point. In other files,
+    2.000 and 2,000 are ambiguous and give None.
     """
     spelled = text.strip()
     if spelled.isdecimal() and len(spelled) < _LONG:
@@ -182,7 +182,7 @@ def _shortened(number: Decimal, is_rounded_to_nearest: bool) -> str:
 def _mark_of(
     cells: Sequence[tuple[int, str]], column: str, separator: str, max_amount: int | None
 ) -> str | None:
-    """The decimal mark that a column's amounts show."""
+    """Infer a column's decimal mark from its amounts; None if they do not reveal it."""
     rows: dict[str | None, int] = {}
     for row, text in cells:
         mark = ambiguous_mark(text)

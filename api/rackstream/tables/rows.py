@@ -108,9 +108,9 @@ class Rows:
         self._indexes.extend(indexes)
 
     def unit_of(self, key: str, known: Mapping[str, _Meaning]) -> _Meaning:
-        """Look up the column's unit in `known`, in lower case; "" if the table has none.
+        """Return the entry of `known` for the column's lower-case unit ("" if it has no unit).
 
-        Raises TableRefused for another unit.
+        Raises TableRefused if the unit is not in `known`.
         """
         place = self._places[key]
         if place.unit.casefold() not in known:

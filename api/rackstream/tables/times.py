@@ -231,7 +231,7 @@ class TimedRows:
 
     @property
     def milliseconds_remedy(self) -> str:
-        """The advice for a file whose times are milliseconds; "" if they cannot be."""
+        """Return advice on declaring times as milliseconds; "" unless seconds were assumed."""
         if not self._column.has_assumed_seconds:
             return ""
         return self._rows.layout.remedy(self._rows.place("time").setting("time", "ms"))
@@ -289,7 +289,7 @@ class TimedRows:
 
 
 def _readings(first: str, second: str, last: str) -> dict[str, tuple[str, int, int]]:
-    """The year, month and day in each order that gives a date."""
+    """Return (year, month, day) for each date order in which the three parts are plausible."""
     orders = zip(
         DATE_ORDERS,
         ((last, second, first), (last, first, second), (first, second, last)),
@@ -303,7 +303,8 @@ def _readings(first: str, second: str, last: str) -> dict[str, tuple[str, int, i
 
 
 def _unit_of(number: Decimal, text: str) -> Decimal:
-    """The unit in which the number is a time before the year 3000; seconds if there is none."""
+    """Infer the number's time unit, in microseconds: days for a spreadsheet date, otherwise the
+    largest unit from seconds down that gives a time before the year 3000."""
     if _DAY_NUMBER.fullmatch(text.strip()):
         return _DAY_US
     powers = (power for power in (0, 3, 6, 9) if number <= MAX_SECONDS * 10**power)
@@ -311,7 +312,7 @@ def _unit_of(number: Decimal, text: str) -> Decimal:
 
 
 def _without_rounding(at_us: int, days: Decimal) -> int:
-    """Undo the rounding of spreadsheets, whose five decimals of a day miss the exact second."""
+    """Round a spreadsheet time to the second, or to the millisecond if it has over 5 decimals."""
     exponent = days.as_tuple().exponent
     step = SECOND_US if isinstance(exponent, int) and exponent >= -_SHOWN_DECIMALS else 1_000
     return (at_us + step // 2) // step * step

@@ -135,7 +135,7 @@ def _lines(sheet: Any, decimal_mark: str, shows_currency: bool = False) -> Itera
 
 
 class _Echo:
-    """A file for `csv.writer`, whose `writerow` returns what `write` returns."""
+    """A fake file that makes `csv.writer.writerow` return the formatted line."""
 
     def write(self, line: str) -> str:
         return line

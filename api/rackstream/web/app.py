@@ -248,7 +248,7 @@ def _constants(deployment: Deployment) -> dict[str, object]:
 
 
 class _Headers:
-    """Adds HEADERS to every response. Assets have a version in their address and never change."""
+    """Adds HEADERS to every response, and lets browsers cache the versioned static files."""
 
     def __init__(self, app: ASGIApp, gateway_url: str | None) -> None:
         self._app = app

@@ -36,8 +36,6 @@ _KEPT_CLUSTERS: Final = 32
 
 
 class GpuTime(BaseModel):
-    """A GPU's seconds in an hour."""
-
     uuid: str = Field(max_length=200)
     contracted: int = Field(alias="contractedGpuSeconds", ge=0, le=EPOCH_SECONDS)
     available: int = Field(alias="availableGpuSeconds", ge=0, le=EPOCH_SECONDS)
@@ -67,7 +65,7 @@ class GpuRow:
 
 @dataclass(frozen=True)
 class GpuMap:
-    """Consecutive hours until a Unix second, oldest first. Each has its GPUs by UUID."""
+    """Each hour's GPU times by UUID, oldest hour first. The last ends at Unix second `until`."""
 
     hours: Sequence[Mapping[str, GpuTime]]
     until: int
@@ -117,7 +115,7 @@ class GpuMapReader:
 
     @cached(_KEPT_CLUSTERS)
     async def _map(self, cluster_id: ClusterId, epochs: range, _attempt: int) -> GpuMap | None:
-        """Read hours from the newest back, for as long as a reporter has their samples."""
+        """Read the epochs, newest first. Stop at the first one that no reporter can serve."""
         hours = []
         async with self._turns.take():
             with suppress(Unavailable):

@@ -49,7 +49,7 @@ class NodeStateReader:
         self._urls = reporter_urls
 
     async def read(self, cluster_id: ClusterId, root: bytes, now: int) -> NodeStates | None:
-        """The nodes of the GPU set with this root, silent ones first; None without an answer."""
+        """Return the node states for the GPU set `root`; None if no reporter answers."""
         return await self._ask(cluster_id, root, now - now % _KEPT_SECONDS)
 
     @cached(_KEPT_CLUSTERS)
@@ -82,7 +82,7 @@ async def _nodes(http: httpx.AsyncClient, cluster: str, root: bytes, now: int) -
     except httpx.HTTPStatusError as error:
         if error.response.status_code != httpx.codes.NOT_FOUND:
             raise
-        # A reporter of an earlier release has only the whole manifest and all agents.
+        # Older reporters lack this route. Derive the states from the manifest and agents' progress.
         manifest, progress = [await download(http, cluster + end) for end in (f"/gpus?{query}", "")]
         return await asyncio.to_thread(_states, manifest, progress, root, now)
     return _NODE_STATES.validate_python(_snake_case(parse_json(answer, "nodes")))

@@ -81,7 +81,7 @@ class DueCallReader:
     async def _would_return(self, to: Address, data: bytes, block: int) -> int | None:
         """Simulate a call. Returns its value, 0 if it has none, or None if it reverts."""
         try:
-            # Naming a sender keeps the call out of a batch, where it could not change state.
+            # Set a sender so that the call is not batched: batched calls cannot change state.
             answer = await self._client.call(to, data, sender=ZERO_ADDRESS, block=block)
         except ContractReverted:
             return None

@@ -127,7 +127,7 @@ _SUBJECTS: Final[Sequence[str]] = (
     "proposalId",
     "data",
 )
-"""Arguments that a call's event must repeat, if it has such a field."""
+"""The call arguments that must equal the event's fields of the same name, if it has them."""
 
 _SEARCHED_BLOCKS: Final = 2_000
 """The maximum number of blocks searched in one request. The page continues from there."""
@@ -204,8 +204,8 @@ async def get_outcome(
     sender: str = "",
     nonce: int = 0,
 ) -> Response:
-    """Report the result of a call (`to`, `data`) for which a wallet returned `tx_hash` after the
-    block `since`. While the call is pending, the answer has only the next `since`."""
+    """Report the result of the call (`to`, `data`), which a wallet sent as `tx_hash`. While it is
+    pending, return only `since`: the block after which the next request should search."""
     platform = site_of(request).platform
     client, since = platform.client, since_block(request)
     call = await _parse_call(
@@ -351,7 +351,7 @@ async def _describe(
 
 
 def _loan_events(own: DecodedEvent, events: Sequence[DecodedEvent]) -> list[DecodedEvent]:
-    """The events of the same loan as `own`, with deferred payments. An offer has only `own`."""
+    """Return the events of the loan in event `own`, including its lenders' deferred payments."""
     if "borrower" not in own.fields:
         return [own]
     loan = {(name, own.fields[name]) for name in ("clusterId", "borrower")}

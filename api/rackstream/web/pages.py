@@ -183,7 +183,6 @@ def _parse_year(year: str, zone: str) -> Year:
 
 @routes.page("/livez")
 async def get_livez() -> Response:
-    """Report that the process is running."""
     return JSONResponse({"isAlive": True})
 
 
@@ -222,9 +221,8 @@ async def get_metrics(request: Request) -> Response:
 
 
 async def index_status(request: Request) -> dict[str, object]:
-    """The index's entry in `/readyz`; nothing without an index. The pages work without it, so it
-    does not decide whether the service is ready.
-    """
+    """Return the index's entry in `/readyz`, or {} without an index. A failing index does not make
+    the service unready, because the pages work without it."""
     index = site_of(request).find(ChainIndex)
     if index is None:
         return {}

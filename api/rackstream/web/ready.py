@@ -47,7 +47,7 @@ class AdmissionsClient(httpx.AsyncClient):
 
 @routes.page("/ready")
 async def get_ready(request: Request) -> HTMLResponse:
-    """Show the checklist. The query has the visitor's order, which the QR code takes to a phone."""
+    """Show the checklist, with a QR code of this URL for continuing the order on a phone."""
     url = request.url if len(str(request.url)) <= _MAX_QR_CHARS else request.url.replace(query="")
     code = segno.make_qr(str(url)[:_MAX_QR_CHARS]).svg_data_uri(
         border=3, light="#fff", omitsize=True
@@ -57,8 +57,8 @@ async def get_ready(request: Request) -> HTMLResponse:
 
 @routes.wallet("/readiness")
 async def get_readiness(request: Request, address: str) -> Response:
-    """A wallet's admission, its dollars, and the gas money it lacks for an approval and an
-    order."""
+    """Return a wallet's admission status and dollar balance. `missingFee` is set if the wallet
+    cannot pay the gas for an approval and an order."""
     site, wallet = site_of(request), parse_address(address, "address")
     platform = site.platform
     usd6, is_admitted, known, price = await asyncio.gather(

@@ -37,8 +37,8 @@ class StatementService:
     async def file(
         self, owner: Address, year: Year, kind: str, rates: DailyRates | None = None
     ) -> bytes:
-        """A statement as a file of MEDIA_TYPES. Raises Busy if too many requests are waiting, and
-        the errors of `StatementReader.read`."""
+        """Read a statement and return the bytes of its file. `kind` is a key of MEDIA_TYPES. Raises
+        Busy if the queue is full, and the errors of `StatementReader.read`."""
         async with self._turns.take():
             reader = StatementReader(self._platform)
             statement = replace(await reader.read(owner, year), rates=rates)

@@ -60,9 +60,8 @@ def old(
 def same(
     name: str, verb: Verb, *, asks: bool = False, flags: Mapping[str, str] | None = None
 ) -> click.Command:
-    """An old spelling of one verb, with the same options. The verb's arguments become options:
-    `CLUSTER` is `--cluster`, and `flags` names others by their parameter.
-    """
+    """Create a legacy command for `verb`, with the same options. The verb's arguments become
+    options: `CLUSTER` becomes `--cluster`, and `flags` maps other parameter names to flags."""
     spelled = {"cluster_id": "--cluster", **(flags or {})}
     parameters = [
         _as_option(part, spelled.get(str(part.name)))

@@ -65,7 +65,7 @@ class Connection:
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
     ) -> list[str]:
-        """Build `options`. A URL that may contain an access key becomes a placeholder."""
+        """Return the flags for `options`, with a placeholder for any URL that may hold a key."""
         given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 
@@ -185,7 +185,7 @@ def require_deployed(platform: Platform, path: Path) -> None:
 
 
 async def record_folder(connection: Connection, chain_id: int, warn: Callable[[str], None]) -> Path:
-    """The folder of the record; for a URL, that of its verified copy."""
+    """Return the deployment record's folder. For a URL, return the folder of a verified copy."""
     if "://" not in connection.deployments:
         return Path(os.path.expanduser(connection.deployments))  # noqa: PTH111, ASYNC240
     from rackstream.chain.record.published import verified_folder

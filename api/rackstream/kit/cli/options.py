@@ -131,7 +131,7 @@ def epoch_option(function: Function) -> Function:
 
 
 def again_option(function: Function) -> Function:
-    """Add `--again`, which repeats a plan that is marked `done_before`."""
+    """Add `--again`, which lets the user send a plan that is marked `done_before`."""
     return click.option("--again", is_flag=True, help="Do it even if you did the same before.")(
         function
     )

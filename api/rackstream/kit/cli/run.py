@@ -60,7 +60,7 @@ class _Stopped(Exception):
 
 
 class Run(Observer):
-    """The context of a verb. `asks` is False for legacy commands that need no confirmation."""
+    """The context of a running verb. If `asks` is False, plans are sent without confirmation."""
 
     def __init__(self, platform: Platform, connection: Connection, mode: Mode) -> None:
         self.platform = platform
@@ -180,7 +180,7 @@ class Run(Observer):
         self._do_first()
 
     async def accept(self, plan: Plan) -> None:
-        """Return once the signer has agreed to the plan's terms."""
+        """Ask the signer to confirm the plan's terms. End the command if the signer declines."""
         self._ask(plan.terms)
 
     def has_accepted(self, terms: Iterable[str]) -> bool:

@@ -17,7 +17,7 @@ _THOUSANDS: Final = re.compile(r"\$?[1-9]\d{0,2}(?:,\d{3})+")
 
 
 def bare_number(text: str, *units: str) -> str:
-    """Strip the trailing `units` from `text`, and the commas of a whole number."""
+    """Remove trailing `units` and thousands separators from a number."""
     number = _without_units(text, *units)
     return number.replace(",", "") if _THOUSANDS.fullmatch(number) else number
 

@@ -72,12 +72,11 @@ class Site:
         self._templates.globals.update(constants, charts=charts)
 
     def get(self, kind: type[_Reader]) -> _Reader:
-        """The reader of this class."""
         reader: _Reader = self._readers[kind]
         return reader
 
     def find(self, kind: type[_Reader]) -> _Reader | None:
-        """A reader that depends on the settings, such as the index; None if there is none."""
+        """Return an optional reader, such as the index; None if it is not configured."""
         return self._readers.get(kind)
 
     def render(self, template: str, **values: object) -> str:

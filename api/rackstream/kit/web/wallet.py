@@ -107,7 +107,7 @@ def is_batch(request: Request) -> bool:
 
 
 async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]:
-    """The `paymaster` path if the platform pays the gas; otherwise the wallet's `missingFee`."""
+    """Return the answer's fee field: `paymaster` if gas is sponsored, otherwise `missingFee`."""
     site, query = site_of(request), request.query_params
     if "signer" not in query:
         return {}
@@ -127,8 +127,8 @@ async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]
 
 
 async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str | None:
-    """A sentence with the amount to add, if the wallet cannot pay this fee. Wallets reserve about
-    twice the fee."""
+    """Return a top-up request if the wallet cannot pay `fee_wei`, otherwise None. It requests
+    enough for twice the fee, because wallets reserve about that much."""
     held = await platform.client.balance_of(wallet)
     if held >= fee_wei:
         return None
