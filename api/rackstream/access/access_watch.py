@@ -23,8 +23,8 @@ _log = structlog.get_logger(__name__)
 
 
 class AccessWatch:
-    """Watches the leases. It waits for `confirmations`, because closing deletes a lessee's
-    files."""
+    """Polls the leases. It waits for block confirmations, because closing a lease deletes the
+    lessee's files and cannot be undone."""
 
     def __init__(
         self,

@@ -36,10 +36,10 @@ def grants_in(
     uuids: Sequence[str],
     opened: Mapping[int, AccessGrant],
 ) -> dict[int, AccessGrant]:
-    """The grants for a machine's GPUs in one hour, by lease id. `leases` are the cluster's.
+    """Return the grants for this machine's GPUs (`uuids`) in one epoch, keyed by lease id.
 
-    A lease in `opened` stays open for its holder even without GPUs here, so that a curtailment or a
-    move to another machine does not delete the holder's files.
+    A lease that is already open (`opened`) keeps its grant even if it has no GPUs here. Closing it
+    during a curtailment or a move to another machine would delete the holder's files.
     """
     assigned = assign_gpus(leases, epoch)
     own = {gpu_id_of(uuid): split_name(uuid).base for uuid in uuids}

@@ -33,8 +33,8 @@ class _StoredGrants(BaseModel):
 
 
 class HookRunner:
-    """Runs the hook. The file at `path` stores `opened`, the grants that may be in force, and the
-    `block` they were read at. Raises ConfigurationError if that file is damaged."""
+    """Runs the hook. It stores the grants that may be open (`opened`) and their block number
+    (`block`) in the file `path`. Raises ConfigurationError if that file is damaged."""
 
     def __init__(self, command: Sequence[str], path: Path, timeout_seconds: float) -> None:
         self._command = command

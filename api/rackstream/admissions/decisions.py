@@ -26,8 +26,8 @@ _PENDING_SECONDS: Final = 30 * SECONDS_A_DAY
 """An application without a decision is deleted after this time."""
 
 _MAX_WALLETS: Final = 16
-"""From this many wallets on, only the provider can add a loan wallet. An investor can have 32 in
-all, and a thief who used them up would leave no room for a replacement wallet."""
+"""Once an investor has this many wallets, only the KYC provider can add loan wallets. Otherwise a
+thief could fill all 32 wallet slots, and leave none for a replacement wallet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class Limits:
 
 
 class Decisions:
-    """The only writer of new and pending applications. It handles one at a time."""
+    """Creates and decides applications, one at a time. Nothing else writes pending ones."""
 
     def __init__(
         self,
@@ -165,7 +165,7 @@ class Decisions:
         )
 
     async def _for_test(self, new: Application) -> Application:
-        """Approve without a check. An application that needs the provider stays pending."""
+        """Approve without a KYC check. If that is refused, the application stays pending."""
         if known := await self._platform.identity.attestation_of(new.wallet):
             approval = Approval(None, known.country, known.investor_class)
         else:
@@ -177,7 +177,8 @@ class Decisions:
             return new
 
     async def _for_loan_wallet(self, new: Application, cluster_id: int) -> Application:
-        """Approve a copy of the owner's attestation. Only ShareLoans controls a loan wallet."""
+        """Approve a loan wallet with its owner's attestation. This is safe because only the
+        ShareLoans contract controls the wallet."""
         context = await ShareLoanContext.open(self._platform, new.wallet)
         loan = await context.loan_id(cluster_id)
         identity, block = self._platform.identity, await self._platform.client.block()

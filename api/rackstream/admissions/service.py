@@ -176,7 +176,7 @@ class Admissions:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def send_approved(self) -> None:
-        """Take one step with the approved applications, oldest first."""
+        """Advance the approved applications, oldest first, until one has a pending transaction."""
         await self._sender.record_outcomes()
         for application in await self.store.find(state="approved"):
             if await self._advance(application):

@@ -27,7 +27,7 @@ _MAX_OPEN: Final = 20_000
 _MAX_GAS: Final = 3_000_000
 """The gas limit for a stranger's wallet code: enough to deploy it and check a passkey."""
 _FIRST_ACCOUNT: Final = 2**16
-"""Lower addresses are precompiles. One echoes its input, which can look like a valid answer."""
+"""Lower addresses are refused: the identity precompile's echo can pass as a valid signature."""
 
 _STATEMENTS: Final[dict[Kind, str]] = {
     "admission": "I apply for admission as an investor with this wallet.",
@@ -52,7 +52,7 @@ class SignIn:
         self._open: dict[str, tuple[Wish, siwe.SiweMessage]] = {}
 
     def challenge(self, wish: Wish, origin: str) -> siwe.SiweMessage:
-        """The message that the wallet must sign on the page at `origin`. Raises NotAuthorised."""
+        """Create the message that the wallet must sign at `origin`. Raises NotAuthorised."""
         if origin not in self._origins:
             raise NotAuthorised(f"applications are taken only at {self._origins[0]}", value=origin)
         now, (scheme, _, domain) = datetime.now(UTC), origin.partition("://")
@@ -75,7 +75,7 @@ class SignIn:
         return message
 
     async def verify(self, nonce: str, signature: bytes) -> Wish:
-        """The wish that the wallet has signed. Raises NotAuthorised."""
+        """Verify the signature, and return the request that was signed. Raises NotAuthorised."""
         try:
             wish, message = self._open.pop(nonce)
             message.verify(to_hex(signature))
@@ -87,8 +87,8 @@ class SignIn:
         return wish
 
     async def _is_by_contract(self, wallet: Address, text: str, signature: bytes) -> bool:
-        """Ask a smart wallet (ERC-1271), even before it is deployed (ERC-6492). The library's own
-        call would block, and has no limit on gas."""
+        """Verify a smart wallet's signature (ERC-1271), even before its deployment (ERC-6492). The
+        siwe library's check is not used, because it blocks and has no gas limit."""
         if int(wallet, 16) < _FIRST_ACCOUNT:
             return False
         values = wallet, defunct_hash_message(text=text), signature

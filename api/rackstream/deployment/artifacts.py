@@ -101,8 +101,8 @@ def is_fresh() -> bool:
 
 @cache
 def current() -> Release:
-    """The newest contracts: those of the newest release file, or the compiled contracts in a
-    checkout where they differ from it. Only that needs ape."""
+    """Return the newest contract release. In a checkout with changed contracts, compile them with
+    ape and return the result instead."""
     if not contract_build.is_checkout() or contract_build.is_released():
         return contract_releases.load(contract_releases.newest_name())
     newest, here = contract_releases.load(contract_releases.finished()[-1]), compiled()

@@ -48,8 +48,8 @@ def connected_chain_id() -> int:
 
 
 def node_url() -> str:
-    """The URL of ape's node. Raises ConfigurationError if ape was given a WebSocket: it would then
-    choose a public node for HTTP by itself."""
+    """Return the URL of ape's node. Raises ConfigurationError for a WebSocket URL, because ape
+    would then send its HTTP requests to a public node."""
     provider = chain.provider
     return require_http(str(getattr(provider, "_configured_rpc", None) or provider.http_uri))
 

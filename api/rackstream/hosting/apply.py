@@ -83,7 +83,7 @@ async def apply(run: Run, config: Config, *, signs_prices: bool = True) -> None:
 
 
 def _keep_record(run: Run, config: Config) -> None:
-    """Save a published record for the services. It must have all contracts of the saved one."""
+    """Save the downloaded deployment record. Refuse it if it lacks a contract of the saved one."""
     if "://" not in (url := run.connection.deployments):
         return
     if deployments.path_of(config.records, config.chain_id).exists():
@@ -165,9 +165,10 @@ async def _register(run: Run, config: Config) -> int:
 
 
 async def _find(run: Run, config: Config) -> int | None:
-    """Find the owner's cluster by the GPUs it was registered with, or else by the manifest's id.
+    """Return the id of the owner's cluster, or None.
 
-    No other part of the file matters, so an edit never registers a second cluster.
+    Match the GPUs that the cluster was first registered with, or else the manifest's id. The rest
+    of the file is ignored, so editing it never registers a second cluster.
     """
     platform, owner, listed = run.platform, run.address, config.gpus.cluster_id
     registry, ids = platform.registry, range(await platform.registry.cluster_count(), 0, -1)

@@ -289,7 +289,8 @@ async def _restore_keys(
 
 
 async def _loss_bound(config: Config, platform: Platform) -> int:
-    """An upper bound on customers' debts: locked amounts, plus credit that balances cover."""
+    """Return the most that customers can owe the gateway, in 10⁻⁶ dollars: all locked funds, plus
+    each payer's balance up to the credit limit."""
     if "gateway" not in config.services:
         return 0
     payments = platform.get(InferencePayments)

@@ -121,13 +121,13 @@ async def refill_by_itself(config: Config, client: ChainClient, say: Callable[[s
 
 
 async def refilled_wei(config: Config, client: ChainClient) -> int:
-    """The refills of the last seven days, which count against the cap."""
+    """Return the total of the last seven days' refills, which counts against the cap."""
     refills, _, now = await _refills(config, client)
     return _of_last_week(refills, now)
 
 
 async def _refills(config: Config, client: ChainClient) -> tuple[list[_Refill], int, int]:
-    """All refills, the gas account's next nonce, and the chain's time."""
+    """Return all refills, the gas account's next nonce, and the chain's time."""
     assert config.weekly_cap_wei is not None
     path, account = config.data / REFILLS_FILE, address_in(keystore_of(config.keys, "gas"))
     now, nonce = (await client.block()).time, await client.nonce_of(account)

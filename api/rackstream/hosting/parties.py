@@ -60,7 +60,7 @@ async def equip_admissions(run: Run, config: Config) -> list[str]:
 
 
 async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
-    """Ask the platform's faucet for test dollars if necessary. Raises InsufficientFunds."""
+    """Ensure that the owner can pay the bond, using any test faucet. Raises InsufficientFunds."""
     platform, owner = run.platform, run.address
     if await platform.stablecoin.balance_of(owner) >= bond_usd6:
         return
@@ -78,7 +78,7 @@ async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
 
 
 async def reporter_set_steps(platform: Platform) -> list[str]:
-    """The oracle admin's next step, if registered reporters are outside the set."""
+    """Return instructions for adding reporters to the set, or the start of a scheduled set."""
     known = await read_set(platform)
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
@@ -135,7 +135,7 @@ async def has_gpus(platform: Platform, config: Config) -> bool:
 
 
 async def reporter_urls(platform: Platform, config: Config) -> Sequence[str]:
-    """The reporters on other machines: those of the file, or else the published ones."""
+    """Return the remote reporters' URLs from `rackstream.toml`, or else the published URLs."""
     if config.reporters or config.platform_file is None:
         return config.reporters
     return [entry.url for entry in await config.directory(platform).current("reporter")]

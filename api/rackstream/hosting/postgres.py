@@ -126,8 +126,9 @@ class Postgres:
         self._execute(database, renumber, first_number)
 
     def hand_over(self, database: str, account: Address, *, keeps_rows: bool) -> str | None:
-        """Assign a service's database to its new key. Without `keeps_rows`, rename the old database
-        instead, so that the service starts with an empty one, and return the new name."""
+        """Assign a service's database to its new key, `account`. If `keeps_rows` is false, rename
+        the database instead and return its new name. The service then starts with an empty
+        database."""
         if self._execute(database, "select to_regclass('identity')") == [(None,)]:
             return None
         own = address_bytes(account)

@@ -165,7 +165,7 @@ async def _renew(run: Run, config: Config, name: str) -> None:
 
 
 async def _renounce(run: Run, account: str) -> None:
-    """End a key's role as KYC provider. If its coins were stolen, the owner sends it the fee."""
+    """Renounce a key's KYC provider role. If the key cannot pay for gas, the owner funds it."""
     signer, authority = find_signer(account), run.platform.authority
     if await authority.has_role(roles.KYC_PROVIDER_ROLE, signer.address):
         fee = _TRANSFER_GAS * await gas.wei_per_gas(authority.client)
@@ -225,7 +225,7 @@ async def _hand_over(run: Run, config: Config, to: str | None) -> None:
 
 
 async def _collect(run: Run, config: Config, seconds: int) -> int:
-    """Let the gateway collect all that it can, without selling. Returns the amount still due."""
+    """Run the gateway for up to `seconds` to collect its charges. Return the amount still due."""
     with programs.postgres_of(config).running() as postgres:
         url = programs.setting_of(config, "gateway", "database_url") or postgres.url("gateway")
         database, gateway = Database(url), programs.program_of(config, "gateway", url)
@@ -248,7 +248,7 @@ async def _collect(run: Run, config: Config, seconds: int) -> int:
 
 
 async def _can_collect(run: Run, config: Config, store: CollectionStore) -> bool:
-    """Whether a batch is open, or any charge is collectable. Those of revoked keys are not."""
+    """Whether a batch is open, or a charge can be collected. Revoked keys cannot be charged."""
     if await store.open() is not None:
         return True
     payments, keystore = run.platform.get(InferencePayments), keystore_of(config.keys, "gateway")

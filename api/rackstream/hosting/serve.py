@@ -76,7 +76,7 @@ def serve(config: Config, say: Say) -> None:
 
 
 def _agent_set_up(config: Config) -> tuple[object, ...]:
-    """The agent's configuration, as a value. The agent restarts when it changes."""
+    """Return a snapshot of the agent's settings and key. The agent restarts when it changes."""
     files = keystore_of(config.keys, "agent"), config.data / programs.RESTORED_FILE
     settings = config.services.get("agent"), config.reporters, programs.urls_of(config)
     return repr(settings), *(file.exists() and file.read_bytes() for file in files)
@@ -170,7 +170,8 @@ def _start(config: Config, supervisor: Supervisor, say: Say, *, has_agent: bool)
 
 
 async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -> list[str]:
-    """Monitor the services until they must stop. Returns the names of the keys to switch now."""
+    """Monitor the services until a key is due for rotation or a command requests a pause. Return
+    the names of the services whose keys must be rotated now."""
     platform, has_changed = status.platform_of(config), asyncio.Event()
     remedies: dict[str, set[str]] = {}
     submitted: set[bytes] = set()
@@ -226,7 +227,7 @@ async def _look_after(config: Config, supervisors: list[Supervisor], say: Say) -
 
 
 async def _hand_out(config: Config, platform: Platform, submitted: set[bytes], say: Say) -> None:
-    """Give the reporters the list of GPUs, once another party has registered it."""
+    """Submit the GPU manifest to the remote reporters once its GPUs are registered on chain."""
     urls = config.gpus.root not in submitted and await parties.reporter_urls(platform, config)
     if urls and await parties.has_gpus(platform, config):
         await asyncio.to_thread(gpu_manifests.submit_to_any, urls, config.gpus)
@@ -279,7 +280,7 @@ async def _watch(config: Config, supervisors: list[Supervisor], say: Say) -> Non
 
 
 def _first_request(config: Config, gateway: str) -> str | None:
-    """A command to paste, if there is an API key and a chat model. It does not show the key."""
+    """Build an example curl command for the gateway; None without an API key or a chat model."""
     key_file = config.keys / API_KEY_FILE
     try:
         models = httpx.get(f"{gateway}/v1/models").raise_for_status().json()["data"]

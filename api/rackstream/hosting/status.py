@@ -148,7 +148,7 @@ def _backup(config: Config) -> Finding:
 
 
 async def check_chain(config: Config, platform: Platform) -> list[Finding]:
-    """The node, the reporters' URLs, the last report and the gas account."""
+    """Check the node, the reporters' URLs, the last report and the gas account."""
     client = platform.client
     try:
         head = await client.block()

@@ -107,9 +107,9 @@ async def become_issuer(run: Run, cluster_id: int) -> list[str]:
 
 
 async def find_due(config: Config, platform: Platform) -> list[str]:
-    """Return the services that must switch to their new key now.
+    """Return the names of the services whose keys must be rotated now.
 
-    If the machine's reporter is waiting for a reporter set that is due, this activates the set.
+    If this machine's reporter is not in the active set, first try to activate the scheduled set.
     """
     due, client = [], platform.client
     if "reporter" in config.services:

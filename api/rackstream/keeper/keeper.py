@@ -66,7 +66,7 @@ async def poll_each(finders: Sequence[TaskFinder]) -> None:
 
 
 class Keeper:
-    """One keeper. `run` starts it, waiting for node and database, and keeps it going."""
+    """A keeper. `run` waits for the node and the database, then works until cancelled."""
 
     def __init__(
         self,
@@ -182,7 +182,7 @@ class Keeper:
             await asyncio.sleep(self._settings.poll_seconds)
 
     async def work(self) -> bool:
-        """Take one step. Returns whether a transaction is pending."""
+        """Send or follow up the first due task's transaction. Return whether one is pending."""
         await self._sender.record_outcomes()
         due = [task for finder in self._finders for task in await finder.due()]
         now = asyncio.get_running_loop().time(), self._clock.now()
@@ -218,7 +218,7 @@ class Keeper:
         return any(tx.state is TransactionState.MINED for tx in known)
 
     async def _spent_wei(self) -> int:
-        """The fees of the last 24 hours. Logged when they reach the budget."""
+        """Return the fees of the last 24 hours. Log a warning when they reach the budget."""
         since = self._clock.now_ms() - _DAY_MS
         recent = [tx.hash for tx in await self._transactions.since(since)]
         self._costs = {

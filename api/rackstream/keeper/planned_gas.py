@@ -18,7 +18,7 @@ _DAY_SECONDS: Final = 86_400
 
 
 async def planned_day(registry: ClusterRegistry, interval_seconds: int) -> PlannedDay:
-    """Distributions of every cluster's income at this interval, but at most one an hour."""
+    """Estimate a day's distributions: one for each cluster and interval, at most one an hour."""
     each = max(1, min(_MAX_DISTRIBUTIONS, _DAY_SECONDS // max(interval_seconds, 1)))
     number = each * max(await registry.cluster_count(), 1)
     return PlannedDay(

@@ -155,7 +155,7 @@ def _long_rows(lines: Iterable[str], layout: Layout) -> Rows:
 
 
 def _pattern_and_unit(given: str) -> tuple[str, str]:
-    """`("GPU*", "ratio")` for `GPU* (ratio)`."""
+    """Split a column pattern from its unit: `GPU* (ratio)` gives `("GPU*", "ratio")`."""
     pattern, _, unit = given.partition(" (")
     return pattern, unit.removesuffix(")").casefold()
 

@@ -139,7 +139,7 @@ class Trace:
         yield from self.doubts
 
     def part(self, number: int, parts: int) -> tuple[TraceSeries, ...]:
-        """The containers of agent `number` of `parts`: every `parts`-th one, from `number` on."""
+        """Deal the containers round-robin to `parts` agents, and return those of agent `number`."""
         return self.series[number::parts]
 
 
@@ -295,10 +295,10 @@ def _put_in_order(identity: str, rows: _Rows) -> int:
 
 
 def _common_gap(times: Iterable[array[int]]) -> tuple[int, int, int]:
-    """The most common gap in ms, the number of similar gaps, and the number of all gaps.
+    """Return the most common gap in ms, the number of similar gaps, and the number of all gaps.
 
-    Gaps are similar if they round to the same second, which tolerates jitter. The result is the
-    median of the largest group; of equally large groups, the one with the smaller gaps counts.
+    Gaps are grouped by the nearest second, to tolerate jitter. The most common gap is the median of
+    the largest group. In a tie, the group with the shorter gaps wins.
     """
     gaps: Counter[int] = Counter()
     for at_ms in times:

@@ -27,7 +27,7 @@ _OPAQUE_BYTES: Final = 579
 
 
 def simulated_evidence(family: str, pdi: str, nonce: bytes) -> Evidence:
-    """The answer of the chip `pdi` (16 hexadecimal digits) to a nonce."""
+    """Sign a report for `nonce` as the chip with the id `pdi` (16 hexadecimal digits)."""
     signed = b"".join(
         (
             REQUEST + nonce + b"\0",
@@ -51,7 +51,7 @@ def entry_of(evidence: Evidence) -> dict[str, str]:
 
 
 def _certificates(family: str, pdi: str) -> tuple[bytes, ...]:
-    """Build a chip's certificate chain. Each party is a common name and the name of its key."""
+    """Build a chip's certificate chain. Subjects and issuers are (common name, key name) pairs."""
     firmware = (f"{family} A01 GSP FMC LF", f"{pdi} firmware")
     boot_rom = (f"{family} A01 GSP BROM", pdi)
     provisioner, identity, root = ((f"Simulated {name}", name) for name in _AUTHORITIES)

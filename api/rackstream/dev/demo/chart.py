@@ -200,7 +200,6 @@ def _revenue(axes: Any, result: DemoResult) -> None:
 
 
 def _earners(axes: Any, result: DemoResult) -> None:
-    """Draw the income of each party."""
     earned = {_EARNERS[who]: amount for who, amount in earned_usd6(result).items() if amount}
     _bars(axes, "Who earned it, dollars", earned, {"holders": GREEN, "lenders": PURPLE})
 

@@ -7,8 +7,6 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Equation:
-    """An equation: its text, both values as text, and whether they are equal."""
-
     text: str
     expected: str
     actual: str

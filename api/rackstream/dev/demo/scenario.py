@@ -56,8 +56,8 @@ RUN_OUT_SECONDS = 2 * 86_400
 RUN_OUT_STEP_SECONDS = 4 * 3_600
 
 CONFIRMATIONS = 32
-"""Blocks until a collection is final for the gateway. Fewer are mined between two checkpoints, so
-a crash cannot lose a final one."""
+"""Blocks until the gateway treats a collection as final. Fewer blocks are mined between two
+checkpoints, so a crash cannot undo a final collection."""
 _BLOCKS_ON_TOP = 20
 """Empty blocks after each report. With the hour's transactions, they make its collections final."""
 _REQUESTS_A_CHECKPOINT = 100
@@ -246,8 +246,8 @@ class DemoScenario:
     # -- acts -------------------------------------------------------------------------------------
 
     def _planned(self) -> list[Act]:
-        """Trades and claims, each half past an hour, spread over the trace. Those after its end
-        take place while the stream runs out."""
+        """Plan the holders' trades and claims, spread over the trace, each at half past an hour.
+        Any that fall after the trace's end take place while the stream runs out."""
         aster, birch, cedar, dune, _, fern = dev_accounts.HOLDERS
 
         def half_past(numerator: int) -> int:
@@ -359,10 +359,9 @@ class DemoScenario:
     async def _until_final(self, epoch: int, selling: asyncio.Task[None]) -> None:
         """Move the clock past the end of `epoch` and wait until its figures are final.
 
-        Meanwhile the clock moves on faster than real time, so that another reporter can propose if
-        the current proposer does not answer. It stops before the epoch would be closed without late
-        agents, because a slow machine must not change the figures. It waits for `selling`, whose
-        payments would expire.
+        While waiting, advance the clock so that another reporter can replace a silent proposer. Do
+        so only after the task `selling` ends, or its payments would expire. Pause just before the
+        agents' deadline, so that a slow machine does not lose samples.
         """
         patience = 2.0 + self.samples / len(self.epochs) / _SAMPLES_A_SECOND
         started = time.monotonic()

@@ -55,7 +55,7 @@ class ShareLoanResult:
 
     @property
     def exact_interest(self) -> Fraction:
-        """The simple interest up to the last payment. A payment first covers whole units of it."""
+        """Return the simple interest up to the last payment. Payments cover interest first."""
         interest, principal, since, paid = Fraction(0), self.principal_usd6, self.borrowed_at, 0
         for at, amount in self.payments:
             interest += Fraction(principal * RATE_BPS * (at - since), BPS * YEAR_SECONDS)

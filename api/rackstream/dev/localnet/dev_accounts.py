@@ -66,7 +66,6 @@ class Account:
 
 
 def account(which: Account | int) -> Account:
-    """An account, which may be given by its index."""
     return which if isinstance(which, Account) else Account(which, f"TEST::{which}")
 
 

@@ -166,7 +166,7 @@ class LocalChain:
                 raise
 
     async def _restore(self) -> None:
-        """Send the transactions again that the node lost, in order and not before their time."""
+        """Resend the transactions that the node lost, in order, none before its original time."""
         generation = self.node.generation
         for sent in self._unsaved:
             if await self.client.receipt(sent.signed.hash) is not None:

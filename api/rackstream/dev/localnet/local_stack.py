@@ -209,8 +209,8 @@ class _Run:
                 node.checkpoint()
 
     def _find_gpus(self) -> Hardware | str:
-        """This machine's GPUs if the run needs them, or the reason why there are none. Raises
-        StateRefused if a GPU of the last run is missing."""
+        """Return this machine's GPUs, or a message if none are needed or found. Raises StateRefused
+        if a GPU of the last run is missing."""
         own = self._saved and self._saved.own
         if not (own.uuids if own else self._options.sale):
             return "none is needed"
@@ -266,7 +266,7 @@ class _Run:
         return opened, run
 
     def _reopen(self, saved: SavedRun) -> LocalCluster:
-        """The cluster of an earlier run. Raises StateRefused if its GPUs are not the trace's."""
+        """Restore an earlier run's cluster. Raises StateRefused if the trace has different GPUs."""
         options, trace = self._options, self._trace
         gpus = gpu_set_of_trace(
             ClusterId(saved.cluster_id),
@@ -437,7 +437,7 @@ def _anchor(now: int) -> int:
 
 
 def _saved(options: Options) -> SavedRun | None:
-    """The run to continue. If there is none, the workspace is emptied once all ports are free."""
+    """Check the ports, and return the run to continue. Without one, empty the workspace."""
     workspace = options.workspace
     saved = None if options.is_fresh else saved_run.load(workspace)
     if saved is not None and not options.is_continuable:

@@ -29,8 +29,8 @@ from rackstream.recordings.request_trace import LlmRequest
 from rackstream.types import EPOCH_SECONDS
 
 CONFIRMATIONS = 10
-"""Blocks until a collection is final for the gateway: more than are mined between checkpoints. The
-gateway starts no collection before that, so this is also how long income takes to arrive."""
+"""Blocks until the gateway treats a collection as final. It exceeds the blocks between checkpoints.
+The next collection waits for finality, so this also sets how often income arrives."""
 
 _POLL_SECONDS = 0.25
 _MAX_TICK_SECONDS, _BLOCKS_PER_TICK_SECOND = 20, 2_000
@@ -74,7 +74,7 @@ class LeasePayments:
         self._counted = max(self._counted, min(reading.epoch for reading in await self._readings()))
 
     async def settle(self) -> None:
-        """Pay for new final epochs, once no past epoch is missing."""
+        """Pay the leases for new final epochs, unless past epochs still await their reports."""
         readings = await self._readings()
         epoch = min(reading.epoch for reading in readings)
         if epoch <= self._counted:

@@ -125,10 +125,10 @@ def save(workspace: Workspace, run: SavedRun, deployment: Deployment) -> None:
 
 
 def restore_record(workspace: Workspace, directory: Path) -> Deployment:
-    """The deployment record of this run, restored in `directory` if necessary.
+    """Restore this run's deployment record in `directory`, and return it.
 
-    If the record there includes this run's contracts, it is kept with all later deployments. The
-    record of another local chain is replaced.
+    An existing record that includes this run's contracts is left as it is, because it may list
+    later deployments. Any other record is replaced.
     """
     own = deployments.load(_records(workspace), LOCAL_CHAIN_ID)
     try:

@@ -34,8 +34,8 @@ HOST = "127.0.0.1"
 _READY_PATIENCE_SECONDS = 90.0
 
 _MIN_REPORTER_POLL_MS = 120
-"""The shortest interval at which reporters poll the chain, since they read its state for each block
-they see. Batches and proposals trigger an immediate read, so they are not delayed."""
+"""The reporters' minimum polling interval. It limits load, because they read the chain's state for
+each block they see. Batches and proposals are not delayed: they trigger an immediate read."""
 
 
 @dataclass(frozen=True)

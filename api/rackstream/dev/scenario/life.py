@@ -232,7 +232,8 @@ class Life:
         return calls
 
     def _replace_operator(self, calls: Sequence[VehicleCall]) -> None:
-        """Replace the operator. It withdraws first, because its successor gets whatever is left."""
+        """Replace the operator. It first withdraws its earnings, or its successor would get
+        them."""
         self._dismissed_usd6 = self._model.operator_earned
         if self._dismissed_usd6:
             self._waiting.append(self._withdrawal(OPERATOR))
@@ -253,8 +254,8 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR, TRUSTEE], *sale)
 
     def _try_refused_sale(self, month: int) -> None:
-        """Check that the holders block a sale for the four months that the offices' consent
-        lasts."""
+        """Check that the holders' vote blocks the sale for the four months in which the consent of
+        sponsor and trustee is valid."""
         if (first := self._plan.refused_sale_month) is None or not first <= month < first + 4:
             return
         refusal = self._offered.chain.refusal_of(self._offered.act(*self._refused_sale))

@@ -206,7 +206,7 @@ async def _register(
 
 
 def refinancing_ceiling_usd6(plan: LifePlan) -> int:
-    """The debt of the most senior loan at its refinancing, if nothing was ever repaid."""
+    """Return the most that the senior loan can owe at its refinancing: principal plus interest."""
     assert plan.refinancing is not None
     loan, seconds = plan.loans[0], plan.refinancing.month * MONTH_SECONDS
     interest = -(-loan.principal_usd6 * loan.rate_bps * seconds // (BPS * YEAR_SECONDS))

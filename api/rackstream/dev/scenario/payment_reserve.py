@@ -53,7 +53,7 @@ def monthly_need_usd6(plan: LifePlan) -> int:
 
 
 def projected(plan: LifePlan, cushion_usd6: int = 0) -> Iterator[tuple[Payday, LifeModel]]:
-    """Project each payday and the model after it, without outages, refinancing or sales."""
+    """Yield each payday with the model's state after it. Ignores outages, refinancing and sales."""
     model = LifeModel(plan.cost_terms, 0, (plan.shares * USD,), cushion_usd6=cushion_usd6)
     model.report(TEST_DAYS * DAY // HOUR, plan.energy_wh(0))
     model.loans = [loan.lent_at(TEST_DAYS * DAY) for loan in plan.loans]

@@ -89,7 +89,7 @@ class QuietChain:
                 raise self.refusal_of(call)
 
     def refusal_of(self, failed: PlannedCall) -> ContractReverted:
-        """The error of a transaction on the newest state; "Unknown" if it has none."""
+        """Simulate a call on the newest state. Return its revert error, or else "Unknown"."""
         request = {"from": failed.sender, "data": "0x" + failed.data.hex()}
         if failed.to is not None:
             request["to"] = failed.to

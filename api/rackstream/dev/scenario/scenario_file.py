@@ -83,8 +83,6 @@ _KEYS: Final = {
 
 
 class _Table:
-    """One table of the file."""
-
     def __init__(self, name: str, value: object) -> None:
         self._name, self._fields = name, as_table(value, name or "file")
         check_keys(self._fields, _KEYS[name.partition("[")[0]], name or "the scenario")

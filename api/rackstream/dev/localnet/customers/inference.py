@@ -45,7 +45,7 @@ _PARTS: Final = (5, 4, 1)
 _AT_ONCE: Final = 6
 
 _STEP_USD6: Final = 5_000_000
-"""Amount that a voucher promises ahead: enough for some dozens of requests."""
+"""How far a voucher's total may run ahead of the charges: enough for some dozens of requests."""
 
 # These errors are retried: a payment that waits for a transaction, and rate limiting.
 _COME_AGAIN: Final = (httpx.codes.PAYMENT_REQUIRED, httpx.codes.TOO_MANY_REQUESTS)
@@ -133,8 +133,8 @@ class InferenceCustomers:
         return PromptSource.of(load_corpus())
 
     async def wait_for_gateway_clock(self) -> None:
-        """Wait until the gateway's cached time is newer than the chain's last jump. Until then, an
-        x402 payment seems to be valid for too long, and is refused."""
+        """Wait until the gateway's cache of the chain's time expires. After a jump of the clock,
+        the gateway would otherwise refuse x402 payments as valid for too long."""
         # The answer shows that no reading from before the jump is still under way.
         await self._look("/livez")
         await asyncio.sleep(CACHE_SECONDS)
@@ -242,7 +242,7 @@ class InferenceCustomers:
         return proven
 
     async def _listed(self, customer: Account) -> list[dict[str, Any]]:
-        """All receipts of a customer, who signs in with its own key."""
+        """Fetch all receipts of a customer, authenticated by the customer's key."""
         headers = {"authorization": f"Bearer {ApiKey(customer.address, customer.key).text()}"}
         entries, before = [], ""
         while True:

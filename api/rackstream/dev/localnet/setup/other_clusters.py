@@ -72,7 +72,7 @@ def synthetic_gpus(
     *,
     with_pdis: bool = False,
 ) -> GpuSet:
-    """GPUs with other names than the first cluster's. Writes the trace that their agent repeats."""
+    """Write a synthetic trace with GPU names unique to this cluster. Return its GPU set."""
     rows = "".join(self_made_rows(count, interval_seconds=120))
 
     def renamed(found: re.Match[str]) -> str:
@@ -88,7 +88,7 @@ def synthetic_gpus(
 
 
 def second_telemetry(cluster_id: ClusterId, state: Path, anchor_ms: int) -> Telemetry:
-    """The second cluster's GPUs and their agent, whose trace is written to the folder `state`."""
+    """Write the second cluster's trace to the folder `state`, and return its GPUs and agent."""
     agent, trace = dev_accounts.SECOND_AGENT, state / "second-cluster.csv"
     gpus = synthetic_gpus(cluster_id, SECOND_GPUS, agent, trace, anchor_ms, with_pdis=True)
     return Telemetry(
@@ -162,7 +162,7 @@ def _write_prospectuses(documents: Path, third: bytes) -> None:
 
 
 def _plan(hardware_usd6: int, now: int) -> OfferingPlan:
-    """Shares pay at least seven tenths of the price; a loan that ranks first may pay the rest."""
+    """Plan the offering: shares pay at least 70 % of the price, and a senior loan the rest."""
     today = now // SECONDS_A_DAY
     sale = SaleTerms(
         price_usd6=100 * USD,

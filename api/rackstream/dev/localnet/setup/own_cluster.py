@@ -58,7 +58,8 @@ async def find_gpus() -> Hardware | str:
 
 
 async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnCluster:
-    """Take the GPUs live, or one synthetic GPU, and offer half of the shares."""
+    """Take a cluster of this machine's GPUs live, and offer half of its shares. If `found` is an
+    error message, the cluster has one synthetic GPU."""
     is_real = isinstance(found, Hardware)
     own = OwnCluster(
         cluster_id=await next_cluster_id(actors),
@@ -81,8 +82,7 @@ async def open_own(actors: Actors, found: Hardware | str, state: Path) -> OwnClu
 
 
 def telemetry_of(own: OwnCluster, state: Path) -> Telemetry:
-    """The cluster's GPUs and their agent. A synthetic GPU's trace is written to the folder
-    `state`."""
+    """Return the cluster's GPUs and agent. For a synthetic GPU, also write a trace to `state`."""
     cluster_id, agent = ClusterId(own.cluster_id), dev_accounts.OWN_AGENT
     anchor_ms, model = own.since * 1_000, gpu_model_or_guess(own.gpu_model)
     if own.uuids:
