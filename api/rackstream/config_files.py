@@ -50,7 +50,7 @@ _Value = TypeVar("_Value")
 
 
 class Problems:
-    """Collects the problems of a file, so that one run shows all. It is true if there are any."""
+    """Collects the problems of a file, so that one run shows them all. Truthy if there are any."""
 
     def __init__(self) -> None:
         self._found: list[InvalidInput] = []
@@ -62,8 +62,8 @@ class Problems:
         self._found.append(problem)
 
     def check(self, function: Callable[..., _Value], *arguments: object) -> _Value | None:
-        """The function's result, or None if it raises InvalidInput. It is skipped if an argument is
-        None, as after an earlier problem, so that one mistake gives one message."""
+        """Call `function` and return its result. On InvalidInput, record the problem and return
+        None. If an argument is None, an earlier check failed, so the call is skipped."""
         if any(argument is None for argument in arguments):
             return None
         try:

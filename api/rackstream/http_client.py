@@ -238,8 +238,8 @@ class Origin:
     """The server at `url`, which may contain a path, a user and a password."""
 
     def __init__(self, url: str, connect_seconds: float, *, upgrades: bool = False) -> None:
-        """Raises NotConnected if the URL is invalid. A connection that `upgrades` to another
-        protocol needs a tunnel through the proxy, as TLS does."""
+        """Raises NotConnected if the URL is invalid. Set `upgrades` if connections will switch to
+        another protocol: like TLS connections, they then tunnel through the proxy."""
         try:
             parts = urlsplit(url)
             self._server = _Hop.of(parts)
@@ -329,9 +329,9 @@ class _Hop(NamedTuple):
 
 
 class ConnectionPool:
-    """Connections to one server. Each is used again unless it was idle for `idle_seconds`.
+    """Connections to one server. Each is reused unless it was idle for `idle_seconds`.
 
-    The server's cookies are returned, so that a load balancer keeps to one backend.
+    Requests carry the server's cookies, so that a load balancer routes them to the same backend.
     """
 
     def __init__(self, origin: Origin, idle_seconds: float) -> None:

@@ -49,8 +49,8 @@ def require_http_proxies() -> None:
 
 
 def share_authorities() -> None:
-    """Let all libraries trust the same CAs: those in SSL_CERT_FILE, or else the system's. Each has
-    a variable and a default of its own."""
+    """Make all libraries trust the same CAs: those in SSL_CERT_FILE, or else the system's. Each
+    library reads a different environment variable, so this sets those that are unset."""
     names = "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE"
     system = None if os.environ.get("SSL_CERT_DIR") else ssl.get_default_verify_paths().cafile
     if file := next(filter(None, map(os.environ.get, names[:2])), system):

@@ -158,7 +158,7 @@ async def _run(settings: AgentSettings) -> None:
 async def _with_published_reporters(
     settings: AgentSettings,
 ) -> AsyncIterator[tuple[AgentSettings, Directory | None]]:
-    """Yield the settings. If they name no reporters, they get the directory's live list."""
+    """Yield the settings and a `Directory`, which supplies the reporters if none are set."""
     if settings.reporters or settings.rpc_url is None:
         yield settings, None
         return

@@ -23,8 +23,8 @@ from rackstream.recordings.simulated_chips import simulated_evidence
 _log = structlog.get_logger(__name__)
 
 Collector = Callable[[bytes, Mapping[str, str]], Awaitable[list[Evidence]]]
-"""Takes a nonce and the names of the wanted GPUs by PDI; may also return the answers of others.
-Raises SourceUnavailable."""
+"""Takes a nonce and a map from chip id (PDI) to GPU name, and returns the chips' evidence. The
+result may include other GPUs. Raises SourceUnavailable."""
 
 DEADLINE_SECONDS: Final = 60.0
 _MAX_OUTPUT_BYTES: Final = 64 * 1024 * 1024
@@ -55,7 +55,8 @@ def command_collector(
 def nvattest_collector(
     command: Sequence[str], environment: Mapping[str, str], seconds: float = DEADLINE_SECONDS
 ) -> Collector:
-    """Run `command`. If one GPU fails, `nvattest` returns nothing, so NVML then asks each GPU."""
+    """Create a collector that runs `command`, and falls back to querying each GPU through NVML. The
+    fallback is needed because `nvattest` returns nothing if a single GPU fails."""
 
     async def ask(name: str, nonce: bytes) -> list[Evidence]:
         own = [sys.executable, "-m", "rackstream.agent.chip_report", split_name(name).base]

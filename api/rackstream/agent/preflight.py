@@ -55,7 +55,7 @@ async def examine(setup: Setup, http: httpx.AsyncClient) -> AsyncIterator[Findin
 async def _read_gpus(
     meter: Meter, only: frozenset[str]
 ) -> tuple[frozenset[str] | None, list[Finding]]:
-    """The GPUs that can be sampled; None if the meter fails."""
+    """Read the meter once. Return the GPUs to sample (None if it fails) and the findings."""
     try:
         readings = await meter.read()
     except (SourceUnavailable, ConfigurationError) as error:
@@ -73,7 +73,7 @@ async def _read_gpus(
 
 
 def _health(gpus: Sequence[Reading]) -> list[Finding]:
-    """The GPUs that count as down, and the conditions that the source does not show."""
+    """Report the GPUs that count as down, and the faults that the source cannot detect."""
     codes = {gpu.uuid: SicknessWatch().xid(gpu.xid, gpu.vitals, gpu.energy_mj, 0) for gpu in gpus}
     unknown = Counter(condition for gpu in gpus for condition in gpu.vitals.unknown())
     findings = [

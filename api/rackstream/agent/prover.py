@@ -80,7 +80,7 @@ class _Hour:
 @dataclass(kw_only=True, eq=False, repr=False)
 class Prover:
     """Collects and sends the chips' proofs; `run` is its loop. `names` returns the names of the
-    sampled GPUs. `folder` keeps the proofs of the last hours."""
+    sampled GPUs. Recent proofs are stored in `folder`."""
 
     names: Callable[[], Collection[str]]
     collector: Collector
@@ -103,7 +103,7 @@ class Prover:
 
     @property
     def alerts(self) -> list[str]:
-        """The GPUs that have failed to prove themselves in this hour for 15 minutes."""
+        """One message for each GPU that is still unproven 15 minutes after the hour's first try."""
         hour = self._hours[max(self._hours)] if self._hours else _Hour()
         if hour.first_at is None or time.monotonic() - hour.first_at < ALERT_SECONDS:
             return []
@@ -138,7 +138,7 @@ class Prover:
                 await self._attempt(epoch, hour, wanted)
 
     async def before_sending(self) -> None:
-        """Wait a few seconds if the last hour has had no attempt yet, as after a start.
+        """Wait a few seconds for the previous hour's first proof attempt, as after a restart.
 
         The next batch may declare that hour complete, and reporters then close it at once.
         """
@@ -223,7 +223,8 @@ class Prover:
     def _identified(
         self, evidence: Sequence[Evidence], wanted: Mapping[str, str]
     ) -> tuple[list[GpuReport], str]:
-        """The reports of the wanted chips, and the likely reason if some are missing."""
+        """Return the wanted chips' reports in `evidence`, and the likely reason for missing
+        ones."""
         reports, refusal = {}, "no chip with its PDI answered"
         for answer in evidence:
             try:

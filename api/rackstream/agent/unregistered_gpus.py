@@ -107,7 +107,7 @@ class UnregisteredGpus:
     async def refresh(self, now_ms: int) -> None:
         """Stop leaving out GPUs that have been registered. Call it before taking samples.
 
-        It asks twice an hour: when it begins, and when it has begun by every reporter's clock.
+        It queries the reporters when an hour begins, and again after CLOCK_TOLERANCE_MS.
         """
         hours = epoch_at_ms(now_ms), epoch_at_ms(now_ms - CLOCK_TOLERANCE_MS)
         if hours == self._hours:

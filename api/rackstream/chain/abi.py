@@ -167,7 +167,7 @@ def _struct(names: tuple[str, ...]) -> Callable[[Iterable[Any]], tuple[Any, ...]
 
 
 def _named(parameter: AbiEntry, value: Any) -> Any:
-    """A decoded value whose structs also have their fields as attributes."""
+    """Convert the structs in a decoded value to tuples with named fields."""
     if "components" not in parameter:
         return value
     if parameter["type"] != "tuple":
@@ -190,7 +190,7 @@ def _nesting(parameters: Sequence[AbiEntry]) -> _Nesting:
 
 
 def _positional(parameter: AbiEntry, value: Any) -> Any:
-    """A value for `encode`. A struct may be a mapping by field name."""
+    """Convert structs that are mappings by field name to tuples, as `encode` requires."""
     if "components" not in parameter:
         return value
     if parameter["type"] != "tuple":
@@ -211,8 +211,8 @@ _Record = TypeVar("_Record")
 
 
 def record_of(kind: type[_Record], struct: Any, /, **others: object) -> _Record:
-    """A dataclass filled from a decoded struct or event by name: `priceUsd6` fills `price_usd6`.
-    `others` adds or replaces fields."""
+    """Build a dataclass from a decoded struct or event. Fields are matched by name: `priceUsd6`
+    fills `price_usd6`. `others` adds or replaces fields."""
     values = struct if isinstance(struct, Mapping) else struct._asdict()
     by_name = {name.lower(): value for name, value in values.items()}
     found = {

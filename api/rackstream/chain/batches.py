@@ -36,8 +36,8 @@ _PARALLEL: Final = 8
 _MAX_HEADERS: Final = 10_000
 
 _TURNS: Final = 12
-"""A batch stays open for this many turns of the event loop. Each nested task takes one to reach its
-call, and two to pass on a result."""
+"""A batch stays open for this many iterations of the event loop. Each nested task needs one
+iteration to reach its call, and two to return a result."""
 
 # The program writes its result to memory: for each call a word that is 1 if it succeeded, a word
 # with the length of what it returned, and that. The stack holds the result's length so far.
@@ -87,7 +87,7 @@ class RecentBlocks:
             self.headers[block.number] = block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        """Add these events to the shared request. At its size limit, they replace all others."""
+        """Add these events to the shared request. If it is full, drop all earlier ones first."""
         kinds = frozenset((address, topic) for topic in topics)
         if not kinds <= self._followed:
             is_full = len(self._followed) >= MAX_ADDRESSES
@@ -225,8 +225,8 @@ class BatchingClient(ChainClient):
 async def read_together(
     client: ChainClient, reads: Sequence[tuple[Contract, str, *tuple[object, ...]]], block: int
 ) -> list[Any]:
-    """The value of each view function, given as contract, name and arguments. Raises the first
-    error, as `Contract.read`."""
+    """Call view functions in batches, and return their values. Each of `reads` is a contract, a
+    function name and its arguments. Raises the error of the first call that fails."""
     calls = [
         (target.address, target.encode(name, *arguments)) for target, name, *arguments in reads
     ]

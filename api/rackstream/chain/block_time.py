@@ -20,9 +20,8 @@ _MIN_SECONDS: Final = Fraction(1, 10)
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A duration. On chains with slow blocks it lasts longer, because it is at least `min_blocks`:
-    their reorganisations are measured in blocks.
-    """
+    """A duration of `seconds`, but of at least `min_blocks` blocks. The minimum matters on slow
+    chains, because the depth of a reorganisation is measured in blocks."""
 
     seconds: int
     min_blocks: int
@@ -42,9 +41,8 @@ SETTLED: Final = Span(128, 64)
 
 @dataclass(frozen=True, slots=True)
 class BlockTime:
-    """The average seconds between blocks. The default is assumed for the local chain, which mines
-    on demand and moves its clock, and for chains that are too young to be measured.
-    """
+    """The average seconds between blocks. The default applies where it cannot be measured: on very
+    young chains, and on the local chain, which mines on demand."""
 
     seconds: Fraction = Fraction(2)
     is_measured: bool = False

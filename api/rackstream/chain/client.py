@@ -43,7 +43,7 @@ PINNED_SECONDS: Final = 120.0
 node cannot answer with old state. This costs a second request."""
 
 _HEAD_SAMPLES: Final = 5
-"""Requests that a command makes to find the newest back end of a load balancer."""
+"""How often a command queries the head, to reach a load balancer's most current back end."""
 
 _RECEIPT_POLL_SECONDS: Final = 0.5
 
@@ -116,7 +116,7 @@ class ChainClient(Providers):
             self._pinned_until = math.inf
 
     def expect(self, block: int) -> None:
-        """Let later reads see at least this block, which is known to exist."""
+        """Make later reads use this block or a newer one. The block must exist."""
         if block > self._receipt_block:
             self._receipt_block = block
             self._saw(max(block, self.newest))
@@ -249,8 +249,8 @@ class ChainClient(Providers):
     ) -> tuple[list[Log], int]:
         """Call `LogReader.read` on the first node that has these events.
 
-        A node that lags may answer for a range with the events that it has. After `catch_up`, each
-        of the newest blocks is therefore named by its hash, which such a node refuses.
+        A lagging node may silently omit the newest blocks of a range. So after `catch_up`, each
+        recent block is requested by its hash, which a node rejects if it lacks the block.
         """
         if self._pinned_until == math.inf:
             old, number = self.newest - MAX_LAG.min_blocks, last if is_newest_first else first

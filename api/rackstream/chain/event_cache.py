@@ -69,7 +69,7 @@ def copy(source: Path, target: Path) -> None:
 
 
 class EventCache:
-    """The events of all contracts but the stablecoin, which has too many. `say` shows progress."""
+    """Caches events on disk. The stablecoin has too many, so it is exempt. `say` shows progress."""
 
     def __init__(
         self, client: ChainClient, deployment: Deployment, say: Callable[[str], None]
@@ -105,8 +105,9 @@ class EventCache:
     async def read(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """The events of the first or last of these blocks, and the number of blocks that were read.
-        Raises the errors of `ChainClient.read_logs`."""
+        """Read events from the start of the range, or from its end if `is_newest_first`. Returns
+        the events and the number of blocks covered. Raises the errors of
+        `ChainClient.read_logs`."""
         client, newest = self._client, await self._newest()
         is_cached = (
             self._is_usable and wanted.addresses and self._stablecoin not in wanted.addresses
@@ -123,8 +124,8 @@ class EventCache:
         return await client.read_logs(wanted, first, last, is_newest_first)
 
     async def keep_up(self) -> None:
-        """Add the next blocks to a cache that was used before. A service calls this as it runs, so
-        that its next start and the machine's commands have little to read."""
+        """Add new blocks to the cache, if it exists. A running service calls this, so that its next
+        start and other commands on this machine have few blocks to fetch."""
         newest = await self._newest()
         if newest <= self._kept_until or not (self._is_usable and self._path.exists()):
             return
@@ -159,7 +160,7 @@ class EventCache:
         self._say(f"warning: all past events are read again, because {self._path} failed: {error}")
 
     async def _check(self, newest: int) -> bool:
-        """Empty the cache if the chain has replaced its blocks. False if the node cannot tell."""
+        """Clear the cache after a reorganisation. Returns False if the node cannot check that."""
         if newest <= self._checked_until:
             return True
         database, client = self._database, self._client

@@ -20,8 +20,8 @@ _STEP_BLOCKS: Final = 2_000
 """Progress is saved after this many blocks, so that a failure does not restart the reading."""
 
 _ALIGNED_BLOCKS: Final = 32
-"""After the first reading, events are kept up to a multiple of this. All followers then check the
-same header, which a server reads once."""
+"""After the first read, the cache ends at a block number that is a multiple of this. All followers
+then check the same header for reorganisations, so a server fetches it only once."""
 
 
 class FollowedEvents:
@@ -52,8 +52,9 @@ class FollowedEvents:
         return settled[:count] + young
 
     async def split_until(self, block: int) -> tuple[list[DecodedEvent], int, list[DecodedEvent]]:
-        """Return the events of `until` without a copy: all settled events, their number up to
-        `block`, and the younger events. The first list only grows; a reorganisation replaces it."""
+        """Like `until`, but avoids a copy. Returns all cached settled events, how many of them are
+        at or before `block`, and the newer events. The first list only grows, until a
+        reorganisation replaces it."""
         client = self._contract.client
         async with self._turn:
             if await self._is_replaced(block):
@@ -69,7 +70,7 @@ class FollowedEvents:
             return self._events, count, young
 
     async def _is_replaced(self, known_block: int) -> bool:
-        """Whether the chain no longer has the block up to which events are kept."""
+        """Whether a reorganisation has removed the last cached block."""
         client, anchor = self._contract.client, self._anchor
         if anchor is None:
             return False
@@ -107,9 +108,9 @@ class FollowedEvents:
 
 
 class FollowedBook(Generic[_Book]):
-    """Keeps a state (a "book") that is computed from events. Each settled event is applied once, so
-    a long history does not slow new blocks. `after` returns a new book and leaves the old one
-    unchanged."""
+    """Maintains a state (a "book") that is computed from events. Each settled event is applied only
+    once, so a long history does not slow updates. The callback `after` applies events to a book and
+    returns a new one, without changing the old one."""
 
     def __init__(
         self,

@@ -53,9 +53,9 @@ _MAX_PATIENCE: Final = 1_024
 class LogWindow:
     """The number of blocks that a node accepts per request for events.
 
-    After a refusal, this is the largest range that worked. It doubles after a run of accepted
-    requests, because the refusal may have been due to the number of events. Each refusal doubles
-    the required length of that run, and an accepted doubled range resets it.
+    After a refusal, the window shrinks to the range that worked. It doubles after a streak of
+    successes, because the refused range may only have had too many events. Each refusal doubles the
+    required streak. A success with a doubled window resets that requirement.
     """
 
     def __init__(self) -> None:
@@ -130,8 +130,8 @@ class LogReader:
     async def read(
         self, wanted: LogFilter, first: int, last: int, *, is_newest_first: bool
     ) -> tuple[list[Log], int]:
-        """Events of as many of these blocks as the node accepts, from the first or the last one.
-        Returns the events, oldest first, and the number of blocks.
+        """Read as many blocks as the node accepts, from the range's start or, if `is_newest_first`,
+        its end. Returns the events, oldest first, and the number of blocks covered.
 
         Raises EventsUnavailable, BlockMissing, or the errors of `Node.request` except NodeRefused.
         """

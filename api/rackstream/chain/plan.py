@@ -17,8 +17,8 @@ NEXT_BLOCK: Final = "pending"
 attestations and lock-ups end with time."""
 
 SENDING_SECONDS: Final = 120
-"""The time for reading, signing and mining a plan. By default, a plan names no hour that would be
-too early by then."""
+"""The time allowed for reviewing, signing and mining a plan. A default hour in a plan is chosen so
+that it is still valid after this time."""
 
 
 @dataclass(frozen=True, slots=True)

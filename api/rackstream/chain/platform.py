@@ -149,7 +149,7 @@ class Platform:
         return ClusterShare(self.client, address)
 
     async def approval(self, payer: Address, spender: Contract, usd6: int) -> Step | None:
-        """The step that lets `spender` take this amount of stablecoin; None if it already may.
+        """Return a step that approves `usd6` for `spender`, or None if the allowance suffices.
 
         Raises InsufficientFunds if the payer does not have the amount.
         """

@@ -243,7 +243,7 @@ class Providers:
             await asyncio.sleep(pause)
 
     async def _try_nodes(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
-        """The result of `ask` for the first node that works."""
+        """Call `ask` with each usable node until one succeeds, and return its result."""
         failures: list[RackstreamError] = []
         for node in self._usable():
             try:

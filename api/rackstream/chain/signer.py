@@ -191,7 +191,7 @@ async def prepare(client: ChainClient, sender: Address, step: Step, gas_limit: i
 
 @dataclass
 class Sent:
-    """The steps that were mined, with their receipts. It is false if there are none."""
+    """The steps that were mined, with their receipts. Falsy if there are none."""
 
     mined: list[tuple[Step, Receipt]] = field(default_factory=list)
 
@@ -230,7 +230,8 @@ async def send_plan(
     deployer: Signer | None = None,
     observer: Observer | None = None,
 ) -> Sent:
-    """Simulate a plan, then send its steps. A planner is called again while it has `later` steps.
+    """Simulate a plan, then send its steps. If `plan` is a function, call it again while its result
+    has `later` steps.
 
     `deployer` creates contracts; by default `signer` does. Raises the errors of `Signer.send`. An
     independent plan continues after a failed step, and raises StepsFailed at the end.

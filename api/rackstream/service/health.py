@@ -28,7 +28,7 @@ _PAUSE_SECONDS: Final = 15.0
 async def common_failures(
     client: ChainClient, database: Database, balance: BalanceForecaster, folder: Path
 ) -> dict[str, str]:
-    """The problems that keep any service from working, by check."""
+    """Check chain, balance, disk and database. Return the failure messages by check name."""
     found = {
         "chain": await _chain_failure(client),
         "balance": balance.failure,

@@ -121,7 +121,7 @@ async def run_service(
 async def identity_of(
     client: ChainClient, account: Address, contract: ContractRecord
 ) -> DatabaseIdentity:
-    """Return the identity of the database that `account` keeps for `contract`."""
+    """Return the identity that ties a service's database to its account, chain and contract."""
     origin = await client.block(contract.block)
     return DatabaseIdentity(account, client.chain_id, contract.address, Digest(origin.hash))
 

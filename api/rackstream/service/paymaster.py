@@ -50,7 +50,7 @@ _FIELDS: Final = (
     "factory", "factoryData", "eip7702Auth", "paymaster", "paymasterData", "paymasterAndData",
     "signature",
 )  # fmt: skip
-"""The fields that the paymaster gets. Any other might be a second spelling of a gas limit."""
+"""The fields forwarded to the paymaster. Others are dropped: they might override a gas limit."""
 
 _CALLS: Final = "(address,uint256,bytes)[]"
 
@@ -82,7 +82,7 @@ class Paymaster:
     async def ticket(
         self, wallet: Address, steps: Sequence[Step], ip: str, fee_wei: int
     ) -> str | None:
-        """The id of a ticket for these steps; None if the platform does not pay for them."""
+        """Issue a ticket for these steps and return its id; None if their gas is not sponsored."""
         if not await self._platform.identity.can_receive(wallet):
             return None
         calls = encode([_CALLS], [[(step.to, 0, step.data) for step in steps]])
@@ -94,7 +94,7 @@ class Paymaster:
             return None
 
     async def answer(self, ticket_id: str, method: object, parameters: object) -> Mapping[str, Any]:
-        """The result of a wallet's JSON-RPC request. Raises RackstreamError."""
+        """Check and forward a wallet's request, and return the result. Raises RackstreamError."""
         given = parse_list(parameters, "params")
         if method not in _METHODS or len(given) < 3:
             raise Malformed("method", method, f"{' or '.join(_METHODS)}, with three parameters")
@@ -141,7 +141,7 @@ class Paymaster:
 
 
 def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
-    """The calldata with which the common smart accounts make these calls."""
+    """Yield these calls in the calldata format of each common smart account."""
 
     def call(name: str, types: Sequence[str], *values: object) -> bytes:
         return keccak256(f"{name}({','.join(types)})".encode())[:4] + encode(types, values)

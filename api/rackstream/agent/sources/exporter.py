@@ -94,9 +94,9 @@ async def addresses_of(host: str) -> Sequence[str]:
 class ExporterMeter:
     """Reads the GPUs of all exporters at `urls`. One that fails does not affect the others.
 
-    A host name with several addresses stands for an exporter at each of them, such as that of a
-    headless service in Kubernetes. These addresses are reached without the environment's proxy,
-    whose exceptions (`no_proxy`) list names.
+    If a host name has several IP addresses, as a headless Kubernetes service does, each address is
+    read as an exporter. These requests bypass the environment's proxy, because its exceptions
+    (`no_proxy`) list host names and would not match the addresses.
     """
 
     poll_ms = 10_000

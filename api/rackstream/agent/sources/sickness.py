@@ -117,8 +117,8 @@ def health_file(folder: Path | None, uuid: str) -> Path | None:
 
 
 class SicknessWatch:
-    """Follows the health of one GPU. `file` keeps its memory for the agent's next start; deleting
-    the file clears the memory, also while the agent runs."""
+    """Tracks the health of one GPU. Past faults are stored in `file`, so they survive a restart.
+    Deleting the file clears them, even while the agent runs."""
 
     def __init__(self, file: Path | None = None) -> None:
         self._file = file
@@ -133,7 +133,7 @@ class SicknessWatch:
                 self._load(file)
 
     def xid(self, shown_xid: int, vitals: Vitals, energy_mj: int | None, now_ms: int) -> int:
-        """The code of the gravest condition after a reading; 0 if there is none."""
+        """Record a reading, and return the code of the most serious fault; 0 if there is none."""
         if self._file and self._stored and not self._file.exists():
             self._memory, self._stored = _Memory(shown_xid=self._memory.shown_xid), None
         memory = self._with_error(shown_xid, vitals, energy_mj)

@@ -62,12 +62,12 @@ class Stablecoin(Contract):
         return bool(await self.read("authorizationState", payer, nonce, block=block))
 
     async def takes_authorizations(self) -> bool:
-        """Whether it has EIP-3009's `transferWithAuthorization` with the signature as bytes. USDC
-        has it since version 2.2.
+        """Whether the token has EIP-3009's `transferWithAuthorization` with the signature as bytes.
+        USDC has it since version 2.2.
 
-        A proxy's code does not show its functions, and a fallback may accept any call. Therefore,
-        an expired authorisation is sent to the function, and to one that no token has. The response
-        differs only if the token has the function.
+        A proxy's code does not show its functions, and a fallback may accept any call. So this
+        calls both the function and a nonexistent one, with an expired authorisation. The two
+        responses differ only if the token has the function.
         """
         nobody = Authorization(ZERO_ADDRESS, ZERO_ADDRESS, 0, 0, 0, Digest(bytes(32)))
         calldata = self.encode_transfer_with_authorization(ExactPayment(nobody, bytes(65)))
@@ -98,9 +98,8 @@ class Stablecoin(Contract):
     async def used_in(
         self, payer: Address, nonce: bytes, *, from_block: int, to_block: int
     ) -> Log | None:
-        """The event that an authorisation was used in these blocks, inclusive; None if it was
-        cancelled, or used earlier.
-        """
+        """Find an authorisation's AuthorizationUsed event in these blocks, inclusive. Returns None
+        if there is none, as when the authorisation was cancelled or used earlier."""
         found = self.client.past_logs(
             addresses=[self.address],
             topics=[self.abi.events["AuthorizationUsed"].topic, address_word(payer), nonce],

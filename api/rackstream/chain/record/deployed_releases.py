@@ -62,7 +62,7 @@ class DeployedReleases:
         return releases | dict.fromkeys(FINANCING & current.contracts.keys(), current)
 
     def find_by_code(self, name: str, code: bytes) -> Release | None:
-        """The newest release whose sources a contract's deployed code names; None if there is none.
+        """Find the newest release with the source hash that ends `code`; None if there is none.
 
         This identifies a contract, but does not prove that it is genuine.
         """

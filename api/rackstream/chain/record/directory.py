@@ -56,7 +56,7 @@ MAX_ENTRIES: Final = 1_000
 
 POLL_SECONDS: Final = 60.0
 _INCOMPLETE_SECONDS: Final = 10.0
-"""The pause while a reporter's URL is unknown."""
+"""The pause between refreshes while any reporter's URL is unknown."""
 
 _PARALLEL: Final = 4
 
@@ -119,7 +119,8 @@ class Directory:
     async def announce(
         self, wanted: Announcement, sign: Callable[[TypedMessage], Awaitable[bytes]]
     ) -> Announcement:
-        """Sign and store a URL, unless it is the newest one. `wanted.number` is the Unix second."""
+        """Sign, store and return an announcement, or return the stored one if its URL is the same.
+        `wanted.number` is the current Unix second."""
         await self.current(wanted.service)
         known = self._known.get(wanted.subject)
         if known and known.url == wanted.url:

@@ -115,9 +115,7 @@ async def contracts(client: ChainClient, deployment: Deployment) -> AsyncIterato
 
 
 async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[Finding]:
-    """Check that nodes have all events since the deployment, and for how many blocks they return
-    events per request.
-    """
+    """Check that nodes have all events since the deployment, and measure their block limit."""
     origin = deployment.origin
     if origin is None:
         return
@@ -202,9 +200,8 @@ async def signing(contract: Contract, own: Eip712Domain) -> Finding:
 
 
 async def clock(client: ChainClient, settings: FollowerSettings, max_lag_seconds: int) -> Finding:
-    """Compare this machine's clock with the newest block, behind which it may lag by
-    `max_lag_seconds`.
-    """
+    """Check that this machine's clock is at most `max_lag_seconds` behind the newest block, and at
+    most MAX_BLOCK_AGE_SECONDS ahead."""
     newest = await client.block()
     if settings.uses_chain_clock:
         return good("clock", f"uses the newest block's time, {newest.time} (RACKSTREAM_CLOCK)")

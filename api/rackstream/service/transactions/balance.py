@@ -38,7 +38,8 @@ _DAY_MS: Final = 86_400_000
 _WEEK_DAYS: Final = 7
 
 _EMPTY_DAYS: Final = 1 / 8
-"""With gas for fewer days, a service is not ready: nodes demand more than the actual cost."""
+"""A service is not ready if its balance lasts for fewer days. The margin is needed because nodes
+require a balance above a transaction's actual cost."""
 
 _FORECAST_SECONDS: Final = 600.0
 _BALANCE_SECONDS: Final = 120.0
@@ -50,9 +51,7 @@ _SIGNATURE_BYTES: Final = 67
 
 @dataclass(frozen=True, slots=True)
 class PlannedDay:
-    """The transactions that a service expects to send in a day. `text` names it, such as "24
-    reports".
-    """
+    """A service's expected transactions in a day. `text` describes them, as in "24 reports"."""
 
     text: str
     uses: Sequence[GasUse]
@@ -115,7 +114,8 @@ class BalanceForecaster:
         """Set this event to have the balance read immediately."""
 
     async def forecast(self, now_ms: int) -> Forecast:
-        """Read balance, history and prices. Raises Unavailable or ChainError."""
+        """Forecast the next day's cost from history and prices. Raises Unavailable or
+        ChainError."""
         price = min(await gas_price(self.client), self.max_fee_per_gas)
         day = await self._used_since(now_ms - _DAY_MS)
         week = await self._used_since(now_ms - _WEEK_DAYS * _DAY_MS)

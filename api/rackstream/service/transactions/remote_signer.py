@@ -117,9 +117,7 @@ class RemoteSigner:
 
     @property
     def failure(self) -> Unavailable | None:
-        """The reason why the signer cannot be reached, or else why it did not give the last
-        signature.
-        """
+        """The error if the signer is unreachable or the last signing failed; otherwise None."""
         return self._unreachable or self._refusal
 
     async def sign(self, message: TypedMessage, *, affects_health: bool = True) -> Signature:

@@ -90,9 +90,8 @@ def status_of(error: RackstreamError) -> HTTPStatus:
 
 
 def install(app: FastAPI, *, for_openai_clients: bool = False) -> None:
-    """Return a problem document for every error of the application; `for_openai_clients` with
-    OpenAI's error object.
-    """
+    """Install handlers that turn every error into a problem document. With `for_openai_clients`,
+    the document also contains OpenAI's error object."""
     app.state.is_for_openai_clients = for_openai_clients
     app.add_exception_handler(RackstreamError, rackstream_error)
     app.add_exception_handler(RequestValidationError, _validation)

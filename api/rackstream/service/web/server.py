@@ -36,12 +36,12 @@ _IDLE_PART: Final = 5 / 6
 connections much sooner, after 5 s, so a new request rarely meets a closing connection."""
 
 CLOSED: Final = "rackstream_closed"
-"""The scope's key of a future that is done when the connection is closed."""
+"""The ASGI scope's key for a future that completes when the connection closes."""
 
 UPGRADE: Final = "rackstream_upgrade"
-"""The key of an async function in the scope of a request that asks for another protocol. The
-function takes the protocol's name and an `Upgraded`. It answers the request, and runs the protocol.
-"""
+"""The ASGI scope's key for an async function that switches protocols. Only upgrade requests have
+it. The function takes the protocol's name and an `Upgraded`, answers the request, and runs the
+protocol."""
 
 
 class Upgraded(Protocol):
@@ -71,9 +71,8 @@ async def _receive_until_disconnected(request: Request) -> None:
 
 
 class _JoinedWrites:
-    """The transport of one response. If the body has a known length, the head is sent with it,
-    which saves a system call and a packet.
-    """
+    """A transport that writes a response's headers together with its body, if the body's length is
+    known. This saves a system call and a packet."""
 
     __slots__ = ("_head", "_is_first", "_transport")
 
@@ -247,11 +246,10 @@ def serve(
     patience_seconds: float = PATIENCE_SECONDS,
     on_stop: Callable[[], None] = lambda: None,
 ) -> int:
-    """Serve until SIGTERM or SIGINT. Returns the exit status: 0, or 1 after a failure. Clients that
-    need more than `patience_seconds` to send a request or to read are disconnected. `on_stop`
-    should end answers that have no end of their own.
+    """Serve until SIGTERM or SIGINT. Returns the exit status: 0, or 1 after a failure.
 
-    Raises ConfigurationError if that caused the failure.
+    Clients that need more than `patience_seconds` to send a request or to read are disconnected.
+    `on_stop` should end endless streams. Re-raises a ConfigurationError that caused the failure.
     """
     failures: list[BaseException] = []
 
