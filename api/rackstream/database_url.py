@@ -1,4 +1,4 @@
-"""Database URLs as hosting providers print them, in the form that SQLAlchemy reads."""
+"""Converts hosting providers' database URLs to the form that SQLAlchemy reads."""
 
 from __future__ import annotations
 

@@ -67,7 +67,7 @@ class LlmRequest:
 
 
 class CompactRequests(Sequence[LlmRequest]):
-    """Requests in order of time. Recorded traces have millions, so only their numbers are kept."""
+    """Requests in time order, stored as integer arrays because a trace can have millions."""
 
     def __init__(self, at_us: array[int], context: array[int], generated: array[int]) -> None:
         self._at_us = at_us

@@ -132,14 +132,14 @@ def parse_amounts(
     max_amount: int | None = None,
     is_rounded_to_nearest: bool = False,
 ) -> list[int]:
-    """The amounts of a column, given with their rows, in millionths (see `parse_amount`).
+    """Parse a column's cells, given with their rows, into millionths (see `parse_amount`).
 
     The layout or the column decides which mark is decimal: 1000,5 and 1.500.000 show that it is
     the comma. Without such a number, 1,234 is ambiguous, and so is 1.234 unless commas separate
     the cells.
 
     Args:
-        max_amount: No real amount is larger, in whole units. If it is 1,000, 8,512 is decimal.
+        max_amount: The largest plausible amount. With a maximum of 1000, `8,512` means 8.512.
         is_rounded_to_nearest: Whether more than six decimals are rounded rather than refused.
 
     Raises:

@@ -245,7 +245,7 @@ def tenths(value: int, unit: int) -> str:
 
 
 def gpus_in_words(result: DemoResult) -> str:
-    """The cluster's GPUs, and those of the trace if they do not all run at once."""
+    """Format the GPU count: "8 GPUs", or "12 GPUs, 8 at once" if the trace has more."""
     count, recorded = result.scenario.opened.term("gpuCount"), len(result.trace.series)
     return f"{count:,} GPUs" if count == recorded else f"{recorded:,} GPUs, {count:,} at once"
 

@@ -146,8 +146,8 @@ async def keep_running(
 async def _buy(
     customers: InferenceCustomers, requests: Sequence[LlmRequest], say: Callable[[str], None]
 ) -> None:
-    """Send the recorded requests in rounds, forever. A round ends once its vouchers have paid the
-    budget for the time since the previous round. x402 payments come on top."""
+    """Replay the recorded requests for ever. Pause while spending by voucher exceeds a fixed amount
+    per second; x402 payments do not count."""
     paid_until, spent_usd6 = time.monotonic() - _STARTING_SECONDS, 0
     for request in cycle(requests):
         try:

@@ -111,7 +111,7 @@ async def subscribe(
 async def _require_within_holding(
     platform: Platform, cluster_id: int, investor: Address, shares: int, left: int
 ) -> None:
-    """Raise TransactionRefused if the limit per investor is below `left` (available shares)."""
+    """Raise TransactionRefused if the limit per investor is below the `left` unsold shares."""
     limits = await platform.identity.read("limitsOf", (await platform.share(cluster_id)).address)
     if 0 < limits.maxHolding < left * UNIT:
         rule = holding_rule(

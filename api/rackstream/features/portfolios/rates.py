@@ -56,7 +56,8 @@ class DailyRates:
         return next((self.on(day) for day in days if day in self.per_dollar), None)
 
     def total_down(self, amounts: Iterable[tuple[date, int]]) -> Decimal | None:
-        """The sum of the amounts, each converted down on its day; None if a rate is missing."""
+        """Convert each amount at its day's rate, round it down, and add up; None if a rate is
+        missing."""
         total = Decimal(f"0E-{DECIMALS}")
         for day, usd6 in amounts:
             if (rate := self.on(day)) is None:

@@ -93,7 +93,8 @@ class LeaseStatements:
         self._measured = {}
 
     async def run(self) -> None:
-        """Measure hours ahead of requests, until cancelled."""
+        """Precompute unsettled lease hours, so that requests need not wait. Runs until
+        cancelled."""
         while True:
             try:
                 await self._measure_ahead()
