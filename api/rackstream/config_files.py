@@ -141,7 +141,7 @@ def check_keys(
 
 
 def as_table(value: object, name: str, expected: str = "a table of fields") -> dict[str, Any]:
-    """A value that must be a TOML table or a JSON object. Raises Malformed with `expected`."""
+    """Return `value` if it is a TOML table or JSON object; else raise Malformed with `expected`."""
     if not isinstance(value, dict):
         raise Malformed(name, value, expected)
     return value
@@ -194,8 +194,8 @@ def _parse(
 
 
 def _is_too_deep(structure: str) -> bool:
-    """Check the nesting before parsing. Ethereum's libraries raise the recursion limit so far that
-    `json` can overflow the stack, and `tomllib` needs quadratic memory for a dotted key."""
+    """Return whether the text nests too deeply. `json` can overflow the stack, as Ethereum's
+    libraries raise the recursion limit. `tomllib` needs quadratic memory for a dotted key."""
     depths = accumulate(1 if mark[0] in "[{" else -1 for mark in re.finditer(r"[][{}]", structure))
     return any(depth > MAX_DEPTH for depth in depths) or _DEEP_KEY.search(structure) is not None
 

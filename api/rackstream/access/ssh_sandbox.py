@@ -139,7 +139,7 @@ def _bubblewrap(folder: Path, devices: Collection[str]) -> list[str]:
 
 
 def _start(folder: Path, port: int, devices: Collection[str]) -> None:
-    """Leave a supervisor running, and wait until the SSH server answers."""
+    """Start a supervisor in the background, and wait until the SSH server answers."""
     with socket.create_server(("127.0.0.1", port)) as public, (folder / "pid").open("w") as lock:
         # The supervisor inherits the lock, and holds it for as long as it lives.
         fcntl.flock(lock, fcntl.LOCK_EX)

@@ -241,7 +241,7 @@ class Sender:
         return replace(answer, verdict=Verdict.REPLACED) if is_replaced else answer
 
     def _settle(self, delivery: Delivery, answer: Answer) -> Answer:
-        """Record the result in the outbox. If that fails, the batch must be sent again."""
+        """Record the answer in the outbox. If the write fails, return a verdict to retry."""
         try:
             if answer.verdict in (Verdict.DONE, Verdict.NOT_NEEDED):
                 self.outbox.acknowledged(delivery.reporter, delivery.sequence)

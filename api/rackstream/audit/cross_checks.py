@@ -48,8 +48,8 @@ class CrossChecks(EventReader):
     async def doubts(
         self, cluster_id: ClusterId, to: Block, served_at: Iterable[int] = (), since: int = 0
     ) -> list[ClusterDoubt]:
-        """The warnings about the hours that became final from block `since` on. `served_at` are
-        the times of the cluster's receipts. Raises Unavailable or ChainError."""
+        """Return warnings about energy and sales in the hours finalised since block `since`.
+        `served_at` has the times of the cluster's receipts. Raises Unavailable or ChainError."""
         hours = await self._hours(cluster_id, max(since, self._start), to.number)
         available = {hour.epoch: hour.figures.available_gpu_seconds for hour in hours}
         found = (*energy_doubts(hours), *sales_doubts(available, served_at))

@@ -13,7 +13,7 @@ _PAUSE_MS: Final = 10_000
 
 
 class Progress:
-    """Writes a line every ten seconds, so a short audit writes none."""
+    """Prints an audit's progress every ten seconds. A shorter audit prints nothing."""
 
     def __init__(self, clock: Clock, stream: TextIO) -> None:
         self._clock = clock

@@ -149,7 +149,7 @@ class RevenueAuditor(EventReader):
         }
 
     async def lines_before(self, block: int) -> list[Payment]:
-        """The payments for lines of outside-income statements that were made before a block."""
+        """Return the payments before `block` that imported a line of an income statement."""
         events = self._cluster_events(self._waterfall, ("IncomeReceived",), 0, block - 1)
         return [await self._received(e) async for e in events if unpack_line(e.fields["ref"])]
 

@@ -96,8 +96,8 @@ class RecentBlocks:
     async def logs(
         self, wanted: LogFilter, blocks: range, kept_blocks: int, lag_blocks: int
     ) -> list[Log] | None:
-        """The events of these blocks; None if they are not cached. The last `lag_blocks` are read
-        again with the next head, because a node that lags may omit their events."""
+        """Return the matching events in `blocks`, or None if they are not cached. Each new head
+        refetches the last `lag_blocks`, because a lagging node may have omitted their events."""
         names = wanted.topics[0] if wanted.topics else None
         kinds = set(product(wanted.addresses, [names] if isinstance(names, bytes) else names or ()))
         kept = range(max(self.head.number + 1 - kept_blocks, 0), self.head.number + 1)

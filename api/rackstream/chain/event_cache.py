@@ -146,7 +146,7 @@ class EventCache:
             self._give_up(error)
 
     async def _newest(self) -> int:
-        """The newest block to cache. It is older than any block that a follower reads again."""
+        """Return the newest block to cache. It precedes all blocks that event followers re-read."""
         if self._client.newest < 0:
             await self._client.block()
         settled = self._client.newest - 2 * await self._client.blocks_in(SETTLED)

@@ -73,7 +73,7 @@ class Platform:
     def creation(
         self, name: str, *arguments: object, text: str, release: Release | None = None
     ) -> Step:
-        """A step that deploys a contract, by default from its release in this deployment."""
+        """Build a step that deploys a contract. `release` defaults to this deployment's."""
         released = (release or self.releases.by_name()[name]).contracts[name]
         data = released.creation_code + encode_arguments(released.inputs, arguments)
         return Step(None, data, text, is_recorded=name == SHARE)

@@ -49,7 +49,7 @@ class EmbeddedPostgres:
     """
 
     def __init__(self, data_dir: Path) -> None:
-        """The parent of `data_dir` must exist; the folder itself is created."""
+        """Set the data folder. `start` creates the folder, but its parent must exist."""
         self.data_dir = data_dir.resolve()
         self._server: PostgresServer | None = None
 
@@ -117,7 +117,7 @@ class EmbeddedPostgres:
         return Path(self._running().bin_path, name)
 
     def stop_flushing(self) -> None:
-        """Turn `fsync` off for good, for data that need not survive a crash of the machine."""
+        """Disable `fsync` permanently. Use only for data that need not survive a machine crash."""
         with psycopg.connect(self._running().get_uri("postgres"), autocommit=True) as connection:
             connection.execute("alter system set fsync = off")
             connection.execute("select pg_reload_conf()")

@@ -246,7 +246,7 @@ def _statement_form(
     zone: str = "UTC",
     error: RackstreamError | None = None,
 ) -> Response:
-    """The form for an income statement. `error` says why the submitted values gave none."""
+    """Render the form for an income statement. `error` says why the last submission failed."""
     present = datetime.fromtimestamp(site.clock.now_ms() / 1_000, UTC).year
     return site.page(
         "statement.html",

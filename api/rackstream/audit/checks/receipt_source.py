@@ -90,7 +90,7 @@ class ReceiptSource:
         return PublishedBatch.from_json(await self.download(f"{url}/v1/batches/{to_hex(root)}"))
 
     async def download(self, url: str) -> Any:
-        """A gateway's JSON. Raises NotFound if it gives none, InvalidInput if it is malformed."""
+        """Fetch a gateway's JSON. Raises NotFound on failure, InvalidInput for malformed JSON."""
         try:
             response = await self._get(url)
         except httpx.HTTPError as error:
@@ -118,7 +118,7 @@ class ReceiptSource:
             self._silent.append(f"{host_of(url)} is not a gateway")
 
     def add_batch(self, batch: PublishedBatch) -> None:
-        """Add a batch. If a gateway's batches share a root, only the first has the leaves."""
+        """Add a batch. Of a gateway's batches with the same root, keep the one that has leaves."""
         key = batch.summary.gateway, batch.summary.root
         if batch.leaves or key not in self._batches:
             self._batches[key] = batch

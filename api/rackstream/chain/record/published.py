@@ -123,7 +123,7 @@ def download(url: str) -> bytes:
 
 
 def require_safe(request: httpx.Request) -> None:
-    """Raise ConfigurationError without TLS. Called for every request, also after redirects."""
+    """Raise ConfigurationError if a request or redirect to another machine does not use HTTPS."""
     if request.url.scheme != "https" and request.url.host not in _OWN_MACHINE:
         raise ConfigurationError(
             f"the deployment record's URL must begin with https://, not {request.url.scheme}://",

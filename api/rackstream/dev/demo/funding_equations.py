@@ -137,8 +137,8 @@ def equations_of_loan(
 
 
 def exact_interest(movements: Sequence[LoanMovement], until: int) -> Fraction:
-    """All interest until a Unix second, in 10⁻⁶ dollars. Payments cover interest first; unpaid
-    interest bears none."""
+    """Compute the interest accrued up to the Unix second `until`, in 10⁻⁶ dollars. Payments cover
+    interest first. Unpaid interest does not compound."""
     interest, principal, balance = Fraction(0), 0, 0
     for move, following in pairwise([*movements, LoanMovement(until)]):
         balance += move.lent_usd6 - move.booked_usd6

@@ -48,7 +48,7 @@ class IncomeAccount:
     pledged: dict[Address, int] = field(default_factory=dict)
 
     def earned(self, index: int) -> int:
-        """The unclaimed income at the moment when the income index had this value."""
+        """Return the unclaimed income at the moment when the income index was `index`."""
         return self.income.until(index) - (self.claimed_usd6 << INDEX_BITS)
 
     def claimable_usd6(self, index: int) -> int:

@@ -110,9 +110,9 @@ def checked_sample(sample: Sample) -> Sample:
 
 
 def sample_leaf(sample: Sample) -> Digest:
-    """keccak256(keccak256(abi.encode(gpuId, atMs, busyBps, billableBps, energyMj, xid))).
+    """Hash a sample into its Merkle leaf. The sample's values must be in range.
 
-    The sample must be in range.
+    keccak256(keccak256(abi.encode(gpuId, atMs, busyBps, billableBps, energyMj, xid)))
     """
     return hash_leaf(_SAMPLE_WORDS.pack(*sample))
 

@@ -72,7 +72,7 @@ class PayerReader:
         return await self._read(recent, known)
 
     async def find(self, reading: BlockReader, cluster_id: int) -> Payers | None:
-        """Like `read`, but on a server a slow first read returns None instead of blocking."""
+        """Read the cluster's payers. On a server, return None if the first read takes too long."""
         payers = self.read(reading, cluster_id)
         return await (in_time("payers", payers) if self._max_age_seconds else payers)
 

@@ -79,8 +79,9 @@ class TermSheet:
 
     @property
     def locked_until(self) -> dict[str, int]:
-        """The lock-ups that continue after the start, by class of investor, as Unix seconds. Once
-        shares are unlocked, the earlier of the charter's day and the current one applies."""
+        """Return the Unix second at which each investor class's lock-up ends, if after `now`. Once
+        shares are unlocked, the earlier of the charter's day and the current limit's day
+        applies."""
         ends = (min(days) * SECONDS_A_DAY for days in self._lock_days())
         return {name: end for name, end in zip(_CLASSES, ends, strict=True) if end > self.now}
 

@@ -241,7 +241,8 @@ class PurchasePlanner:
     async def _supply(
         self, purchase: Purchase, reading: BlockReader, sales: Sequence[CoveredOffer]
     ) -> ClusterSupply | str:
-        """The cheapest offers in one cluster that the buyer can take, or why there are none."""
+        """Collect a cluster's cheapest offers that the buyer can take, or say why there are
+        none."""
         platform, buyer, identity = self._platform, purchase.buyer, self._platform.identity
         cluster = await self._reader.profile(reading, sales[0].terms.cluster_id)
         for notice in await self._reader.accounts.notices.read(reading, cluster.id):

@@ -360,8 +360,8 @@ class TradePlanner:
 async def near_market(
     offers: AsyncIterator[CoveredOffer], order: Order, quotes: Quotes
 ) -> AsyncIterator[CoveredOffer]:
-    """Yield offers until one is over FAR_PERCENT worse than the market price. A thin market uses
-    the best offer's price instead. An order for a specific offer has no such limit."""
+    """Yield offers until one is over FAR_PERCENT worse than the market price. Without a market
+    price, compare with the best offer. An order for a specific offer has no such limit."""
     market = quotes.ask_usd6 if order.is_purchase else quotes.bid_usd6
     async for offer in offers:
         market = market or offer.terms.price_usd6
@@ -509,7 +509,7 @@ def require_ranges(
 async def holding_bounds(
     rules: IdentityRegistry, share: Address, seller: Address, buyer: Address
 ) -> set[int]:
-    """The quantities at which a sale starts or ceases to meet the holding limits."""
+    """Return the quantities at which a sale reaches a holding limit of the buyer or seller."""
     min_holding, max_holding, *_ = await rules.read("limitsOf", share)
     sellers = await rules.read("investorHolding", share, seller)
     buyers = await rules.read("investorHolding", share, buyer)

@@ -68,8 +68,8 @@ class RequestPayment(Protocol):
         """
 
     async def prepare(self, work: Work) -> None:
-        """Called before the model starts on the answer. A payment that could expire before the
-        answer is ready is settled now. Raises PaymentRefused."""
+        """Settle the payment now if it could expire before the answer is ready. Called before the
+        model starts on the answer. Raises PaymentRefused."""
 
     async def begin(self, work: Work) -> None:
         """Complete whatever must happen before output is sent, such as settling. Can be called

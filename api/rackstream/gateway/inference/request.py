@@ -349,9 +349,8 @@ def _message(message: Mapping[str, Any]) -> list[str]:
 
 
 def _number(fields: Mapping[str, Any], names: tuple[str, ...], maximum: int) -> int | None:
-    """The first of these fields that is set, from 1 to `maximum`; None if none is. Clients may send
-    -1 for no limit.
-    """
+    """Parse the first of the fields `names` that is set, as an integer from 1 to `maximum`. Return
+    None if none is set. A value of -1 (no limit) counts as not set."""
     for name in names:
         value = fields.get(name)
         if value is not None and value != -1:

@@ -89,7 +89,7 @@ class Admissions:
         return found
 
     async def holders(self, pdis: Collection[str], epoch: Epoch) -> list[Claim]:
-        """The oldest valid claim to each of these chips that is claimed, sorted by PDI."""
+        """Return each chip's oldest valid claim, sorted by PDI. Unclaimed chips are omitted."""
         by_chip: dict[str, list[Claim]] = {}
         for claim in await self.store.claims(pdis, epoch, _ALL.received_before_ms):
             by_chip.setdefault(claim.pdi, []).append(claim)

@@ -129,7 +129,7 @@ class Archivist:
     async def _final(
         self, cluster_id: ClusterId, first: int, until: int
     ) -> AsyncIterator[CountedEpoch]:
-        """The epochs with shards in [first, until), up to the first that is not final."""
+        """Yield the sharded epochs in [first, until). Stop at the first that is not final."""
         cluster = await self.watch.cluster(cluster_id)
         first = max(first, cluster.first_epoch, self.history.since_ms // EPOCH_MS)
         for epoch in range(first, until)[:_MAX_EPOCHS]:

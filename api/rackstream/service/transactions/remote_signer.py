@@ -41,7 +41,7 @@ from rackstream.types import Address, Signature
 _log = structlog.get_logger(__name__)
 
 MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
-"""A signed report for ten thousand clusters is below one megabyte."""
+"""The size limit of a signer's answer. A signed report for 10,000 clusters is below 1 MB."""
 
 _MAX_REASON_CHARS: Final = 200
 
@@ -91,11 +91,10 @@ class RemoteSigner:
         timeout_seconds: float,
         certificate_file: Path | None = None,
     ) -> None:
-        """`url` may contain a user name and password (HTTP Basic). They are never shown.
-        `certificate_file` has the client's certificate and its private key, if the signer requires
-        one.
+        """Create the client. `url` may contain HTTP Basic credentials, which are never shown.
 
-        Raises KeyRefused if the file has no such pair.
+        `certificate_file` has the client's certificate and private key, if the signer requires
+        them. Raises KeyRefused if the file has no such pair.
         """
         self.address = address
         self._host = host_of(url)

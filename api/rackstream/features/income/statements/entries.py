@@ -119,7 +119,7 @@ def _is_heading(cells: Mapping[str, str]) -> bool:
 def _kind(
     cells: Mapping[str, str], short: list[str], form: Format, verdicts: Mapping[str, bool]
 ) -> tuple[Kind, str]:
-    """A row's kind, and the reason why it is no income."""
+    """Classify a row. Return its kind and, if it is not income, the reason."""
     for text in short:
         if verdicts.get(text.casefold()) is False or _BALANCE.fullmatch(words(text)):
             return Kind.OTHER, f"rows with {shown(text)}"
