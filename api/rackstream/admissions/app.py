@@ -115,7 +115,7 @@ operations = APIRouter(tags=["operations"])
 def create_app(
     service: Admissions, on_failure: Callable[[BaseException], None], token: str
 ) -> FastAPI:
-    """The application; it runs `service` while it is up. `token` authorises the provider."""
+    """Create the app, which runs `service` until shutdown. `token` authorises the KYC provider."""
     app = make_app(
         lifespan=running(service.run, on_failure),
         title="Rackstream admissions",

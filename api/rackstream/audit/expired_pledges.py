@@ -46,9 +46,8 @@ class ExpiredPledgeFinder:
         self._expiries: dict[tuple[Address, Address, Address], int] = {}
 
     async def follow(self, to_block: int) -> None:
-        """Read the events up to this block, inclusive. Raises Unavailable or ChainError; a repeated
-        call continues.
-        """
+        """Read the shares' events up to `to_block`, inclusive. Raises Unavailable or ChainError.
+        After an error, the next call resumes from the saved progress."""
         for number in range(1, await self._registry.cluster_count() + 1):
             address = (await self._registry.cluster(number)).share
             if address is None:

@@ -42,7 +42,7 @@ class _Paying:
         self._channel = promises
 
     def pays_for(self, request: httpx.Request) -> bool:
-        """Only POST requests to the gateway are paid. All others are sent unchanged."""
+        """Whether to pay for a request: only for a POST to the gateway. Others pass unchanged."""
         return request.method == "POST" and _origin(request.url) == _origin(self._url)
 
     def flow(self, request: httpx.Request) -> _Flow:

@@ -44,8 +44,8 @@ class Hardware:
 
 
 async def find(dcgm_url: str | None, amd_url: str | None) -> Hardware:
-    """The GPUs of exporters, or else of this machine. Raises SourceUnavailable, or
-    ConfigurationError."""
+    """Detect the GPUs through the exporters at the given URL, or else on this machine. Raises
+    SourceUnavailable, or ConfigurationError if no GPU is found."""
     if dcgm_url is not None:
         models: list[str] = []
 

@@ -1,8 +1,8 @@
 """Compares accounts in the index with what their contracts report.
 
-A comparison covers the account's shares and income, the sums of its payments, and how its cluster's
-income was split. Their number per minute is fixed. Half of them are for accounts that changed
-recently, the others for a random one. An account that differs is compared again until it agrees.
+A comparison covers the account's shares, income and payment totals, and the split of its cluster's
+income. A fixed number of comparisons run per minute: half for recently changed accounts, half for
+random accounts. An account that differs is compared again until it agrees.
 
 The index is final, the node's newest state is not. Both are therefore compared at the last block in
 the index, whose state every node still has.
@@ -80,7 +80,8 @@ class IndexComparison:
             await self.compare(chosen)
 
     async def compare(self, account: ComparedAccount) -> bool:
-        """Whether an account agrees with its contract. Logs and counts a difference."""
+        """Return whether the index agrees with the contracts on an account. Log and count a
+        mismatch."""
         position = await self._store.position()
         contracts = [
             contract

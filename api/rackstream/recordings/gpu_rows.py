@@ -161,7 +161,7 @@ def _pattern_and_unit(given: str) -> tuple[str, str]:
 
 
 def _wide_layout(start: list[str], layout: Layout) -> Layout | None:
-    """The layout for a table with a column for each GPU, as Grafana exports it; otherwise None."""
+    """Detect a table with one column per GPU, as from Grafana. Return its layout, or else None."""
     columns = dict(layout.columns)
     gpu = columns.pop("gpu", None)
     wide = replace(layout, columns=columns)

@@ -1,7 +1,6 @@
 """Refunds of the unused part of x402 payments that were settled externally.
 
-A debt has no row of its own. It is the unused part of an externally settled payment without a
-refund.
+Debts are not stored as rows. They are derived from such payments that have no refund yet.
 """
 
 from __future__ import annotations

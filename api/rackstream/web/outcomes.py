@@ -239,8 +239,8 @@ async def get_outcome(
 
 @routes.wallet("/obstacle")
 async def get_obstacle(request: Request, address: str, calls: str) -> Response:
-    """Answer with the reason why a batch would fail now, since neither a wallet nor a receipt gives
-    the contract's error. `calls` are `to:data`, separated by commas."""
+    """Simulate a batch and return the contract's error, which wallets and receipts do not give.
+    `calls` is a comma-separated list of `to:data` pairs."""
     steps = []
     for call in calls.split(","):
         to, _, data = call.partition(":")

@@ -78,7 +78,7 @@ _YES_HELP = "Do not ask for confirmation."
 
 
 def yes_option(function: Function) -> Function:
-    """`--yes`, for an old spelling that asks. The function does not receive it."""
+    """Add `--yes` to a legacy command that asks for confirmation. `function` does not get it."""
     return click.option("--yes", is_flag=True, help=_YES_HELP)(function)
 
 

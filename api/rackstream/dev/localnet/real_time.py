@@ -45,7 +45,7 @@ _BUY_SECONDS = 3
 _SPENT_USD6_PER_SECOND = 2_000
 """Customers spend twice the first cluster's cost and interest, so holders always get income."""
 _STARTING_SECONDS = 60
-"""The first round also pays for the cost that has accrued while the services started."""
+"""The services' start-up time. Customers' first round also covers the cost accrued in it."""
 
 
 class LeasePayments:

@@ -351,7 +351,7 @@ def install(offered: OfferedCluster) -> int:
 
 
 def accept_and_lend(offered: OfferedCluster) -> list[PlannedCall]:
-    """The transactions once the test's reports are posted: accept the GPUs, pay for them, lend."""
+    """Plan the calls that accept the GPUs, pay for them and lend. Post the test's reports first."""
     calls = [call(ANYONE.address, offered.vehicle, "accept")]
     if offered.plan.on_order_bps < BPS:
         calls.append(call(ANYONE.address, offered.offering, "release", offered.cluster_id))

@@ -37,7 +37,6 @@ def count_tokens(text: str) -> int:
 
 
 def count_chat_tokens(contents: Iterable[str]) -> int:
-    """The number of tokens in the messages of a chat with these contents."""
     return sum(count_tokens(content) + MESSAGE_TOKENS for content in contents)
 
 

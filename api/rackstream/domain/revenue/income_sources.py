@@ -168,7 +168,7 @@ def _classified(payment: Payment, officers: Collection[Address]) -> Payment:
 
 
 def _spread(amounts: Sequence[tuple[range, int]], epochs: range) -> int:
-    """The part of the amounts in these epochs, if each is spread evenly over its period."""
+    """Spread each amount evenly over its period, and sum the parts that fall in `epochs`."""
     return sum(
         usd6
         * max(min(period.stop, epochs.stop) - max(period.start, epochs.start), 0)

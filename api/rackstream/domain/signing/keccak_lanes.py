@@ -55,7 +55,7 @@ def _compiled() -> tuple[Callable[[int, int], None], object]:
 
 
 def _module() -> ir.Module:
-    """`permute(states, vectors)`: for each `WIDTH` states, load, run the rounds, and store."""
+    """Build the LLVM IR of `permute(states, vectors)`, which permutes `WIDTH` states at a time."""
     module = ir.Module()
     table = ir.Constant(ir.ArrayType(_VECTOR, _ROUNDS), list(map(_spread, _round_constants())))
     constants = ir.GlobalVariable(module, table.type, "constants")
@@ -130,7 +130,7 @@ def _spread(word: int) -> ir.Constant:
 
 
 def _variable(code: ir.IRBuilder, first: Any, origin: ir.Block) -> ir.PhiInstr:
-    """A variable of a loop, which is `first` when the loop is entered from `origin`."""
+    """Create a loop variable (phi node) that starts as `first` on entry from block `origin`."""
     variable = code.phi(first.type)
     variable.add_incoming(first, origin)
     return variable

@@ -1,8 +1,8 @@
-"""Parses batches and verifies their signatures. It is most of a reporter's work on a batch, and
-pure, so that other processes can do it.
+"""Parses batches and verifies their signatures, which is most of a reporter's work on a batch. The
+functions are pure, so they can run in worker processes.
 
-Agents send the canonical text with one reading. A valid batch of that form is packed straight from
-its text. `parse_batch` reads all others, and is the only source of errors.
+Agents send canonical text whose samples share one time. A valid batch of that form is packed
+straight from its text. `parse_batch` reads all others, and is the only source of errors.
 """
 
 from __future__ import annotations

@@ -129,7 +129,7 @@ async def pause(platform: Platform) -> str | None:
 
 
 def ending(sale: Sale, now: int) -> Step | None:
-    """The step that ends the running auction; None while bidding is open."""
+    """Return the step that closes or expires the running auction; None while bidding is open."""
     lot, stage, name = sale.lot, sale.stage(now), f"cluster {sale.cluster_id}"
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."

@@ -184,7 +184,7 @@ def keys_of(*terms: Term) -> frozenset[str]:
 
 
 def parse_flag(given: Mapping[str, Any], key: str) -> bool | None:
-    """A key that is true or false; None if it is left out. `--set` gives it as text."""
+    """Parse `given[key]` as a boolean; None if absent. Also accepts the text that `--set` gives."""
     value = given.get(key)
     if value is None or isinstance(value, bool):
         return value

@@ -263,7 +263,7 @@ async def _require_created_by(platform: Platform, contract: Contract, creation: 
 
 
 async def _release_of(platform: Platform, vehicle: Address | None) -> Release:
-    """The release of a Vehicle, or of the next one. Raises Conflict if its code is unknown."""
+    """Find a Vehicle's release; for None, a new Vehicle's. Raises Conflict for unknown code."""
     if vehicle is None:
         return platform.releases.by_name()["Vehicle"]
     release = platform.releases.find_by_code("Vehicle", await platform.client.code_at(vehicle))

@@ -49,7 +49,7 @@ routes: Final = Routes(
 
 @dataclass(frozen=True)
 class OutlookSection:
-    """The outlook with a visitor's assumptions. Invalid ones set `error` and are ignored."""
+    """The outlook under a visitor's assumptions. Invalid input is ignored and sets `error`."""
 
     found: Prospects
     outlook: Outlook

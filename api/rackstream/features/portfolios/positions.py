@@ -230,7 +230,7 @@ def value_loans(
 
 
 def _debt_worth(loan: LoanPosition) -> int:
-    """The worth of a loan against shares. Once the cluster retires, only their payouts repay it."""
+    """Value a loan against shares at its debt, capped by uncollected payouts after retirement."""
     is_retired = loan.phase is LoanPhase.RETIRED
     return min(loan.debt_usd6, loan.uncollected_usd6) if is_retired else loan.debt_usd6
 

@@ -102,7 +102,7 @@ class Valuation:
 
     @property
     def rate_note(self) -> str:
-        """Names the rate and its source, or says why there is none."""
+        """Describe the exchange rate's day and source, or explain why the rate is missing."""
         if self.rates is None:
             return ""
         if rate := self.rate:

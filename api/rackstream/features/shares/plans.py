@@ -291,7 +291,7 @@ async def freeze(
 async def confirm_freeze(
     platform: Platform, trustee: Address, cluster_id: int, wallet: Address
 ) -> Plan:
-    """Confirm all that is frozen now, so that it stays frozen until it is lifted."""
+    """Plan to confirm a wallet's frozen amount, so that the freeze lasts until it is lifted."""
     await platform.cluster(cluster_id)
     amount = (await platform.contract("Enforcement").read("freezeOf", cluster_id, wallet)).amount
     text = (

@@ -75,8 +75,8 @@ def describe_take(offer: ShareOffer, units: int) -> str:
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warnings before an offer that crosses the market, or is far from the other side's price or
-    from the last trade."""
+    """Return warnings for a new offer that crosses the market. Also warn if its price is far from
+    the opposite side's price or from the last trade."""
     warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
     best = quotes.bid if offer.is_sale else quotes.ask
     if best and best.terms.maker != offer.maker:
@@ -91,7 +91,7 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[str]:
 
 
 def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[str]:
-    """Warnings before taking an offer far from its side's price, or from the last trade."""
+    """Warn a taker if the offer's price is far from that side's market price or the last trade."""
     return _far_from(offer.price_usd6, _side(quotes, is_sale=offer.is_sale), quotes)
 
 

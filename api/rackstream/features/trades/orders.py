@@ -41,7 +41,7 @@ class Order:
     offer_id: str = ""
 
     def rest(self, takes: Sequence[Take]) -> int:
-        """The amount that these trades leave unfilled. Less than a cent counts as rounding."""
+        """Return the amount that `takes` leave unfilled. A remainder under a cent counts as 0."""
         if not self.is_in_dollars:
             return self.amount - units_of(takes)
         rest = self.amount - cost_of(takes)

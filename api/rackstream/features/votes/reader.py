@@ -114,7 +114,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class DueObjection:
-    """A sale that holders must object to: they have not, or their objection `lapses_at` soon."""
+    """A sale that needs the holders' objection: none exists, or it expires soon, at `lapses_at`."""
 
     cluster_id: ClusterId
     call: PendingCall

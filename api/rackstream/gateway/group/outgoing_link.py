@@ -23,7 +23,7 @@ from rackstream.service.web.server import CLOSED
 
 
 class _Reply:
-    """The frames of one request that have not been sent on to its client."""
+    """A queue of one request's response frames that have yet to be relayed to the client."""
 
     __slots__ = ("frames", "waiter")
 

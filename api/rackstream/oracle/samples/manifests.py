@@ -54,7 +54,7 @@ MAX_MANIFEST_BYTES: Final = 64 * 1024 * 1024
 """The maximum size of a manifest in one request: some 220,000 GPUs."""
 
 LOST_AFTER_SECONDS: Final = 7 * 86_400
-"""An hour waits for its manifest this long after its end."""
+"""The time after an hour's end until its missing manifest is treated as lost."""
 _ASK_AGAIN_SECONDS: Final = 600
 
 

@@ -61,8 +61,9 @@ class SponsoredGas:
         raise NotAuthorised("this offer to pay the network fee has ended: start again on the page")
 
     async def charge(self, ticket: Ticket, nonce: str, wei: int, now: int) -> None:
-        """Charge an operation to the budgets. Only one operation per nonce can run, so only the
-        most expensive counts. Raises NotAuthorised and charges nothing if it exceeds a budget."""
+        """Charge an operation to the budgets. Only one operation per nonce can run, so only a
+        nonce's highest charge counts. If a budget is exceeded, charge nothing and raise
+        NotAuthorised."""
         row = {"wallet": ticket.wallet, "visitor": ticket.visitor, "nonce": nonce, "wei": wei}
         new = insert(gas_charges).values(**row, created_at=now)
         raised: dict[str, Any] = {

@@ -133,8 +133,8 @@ class InferenceCustomers:
         return PromptSource.of(load_corpus())
 
     async def wait_for_gateway_clock(self) -> None:
-        """Wait until the gateway's cache of the chain's time expires. After a jump of the clock,
-        the gateway would otherwise refuse x402 payments as valid for too long."""
+        """Wait until the gateway's cached chain time expires. After a clock jump, a stale time
+        makes x402 payments seem to expire too late, so the gateway would refuse them."""
         # The answer shows that no reading from before the jump is still under way.
         await self._look("/livez")
         await asyncio.sleep(CACHE_SECONDS)

@@ -21,7 +21,7 @@ class Curtailment:
 
 
 class CurtailmentReader:
-    """Follows the announcements of the Leases contract. Without one, there are none."""
+    """Follows the curtailments that the Leases contract announces; empty without that contract."""
 
     def __init__(self, platform: Platform) -> None:
         self._events: FollowedEvents | None = None

@@ -138,7 +138,7 @@ async def transfer_cancellation(platform: Platform, cluster_id: int, order_id: i
 def reserve_draw(
     platform: Platform, cluster_id: int, usd6: int, payee: Address, document: bytes
 ) -> VehicleCall:
-    """A payment from the reserve that does not count towards the trustee's yearly limit."""
+    """Build a call that pays from the reserve, without using up the trustee's yearly limit."""
     _require_safeguards(platform, "the trustee draws any amount with `cluster draw-reserve`")
     return VehicleCall.to(platform.waterfall, "drawReserve", cluster_id, usd6, payee, document)
 

@@ -20,9 +20,8 @@ async def plan_lowering(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
 
 
 async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int) -> Plan:
-    """Buy `units` of collateral at its present price, or all that is for sale if that is less. A
-    refusal names the nearest quantities that pass.
-    """
+    """Plan to buy `units` of collateral at the current price, capped at the quantity for sale. If
+    the purchase is refused, the error names the nearest allowed quantities."""
     require_ranges(ShareLoanRefused, ("number of shares", units, 1, UINT64_MAX, shares))
     position = await context.position(loan)
     done_before = _bought_before(position, context.account, context.moment.time)
@@ -85,7 +84,7 @@ def _not_for_sale(position: LoanPosition) -> str | None:
 
 
 def _max_price(position: LoanPosition) -> int:
-    """The highest price to accept. It allows for the floor, which rises with the interest."""
+    """Return the buyer's price limit, with a margin because interest raises the floor price."""
     return max(position.price_usd6, _with_margin(position.floor_usd6))
 
 
