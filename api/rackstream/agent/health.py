@@ -23,7 +23,7 @@ async def serving_health(
     reporters: Sequence[str],
     unproven: Callable[[], Sequence[str]] = tuple,
 ) -> AsyncIterator[None]:
-    """Serve while the context is open; without a port, do nothing. Raises PortTaken."""
+    """Serve the health endpoints inside the context, if `port` is set. Raises PortTaken."""
     if port is None:
         yield
         return

@@ -256,7 +256,8 @@ class Prover:
             return reason_of(error)
 
     def _store(self, name: str, body: bytes) -> None:
-        """Write a proof to disk. If that fails it is still sent, and a restart collects again."""
+        """Write a proof to disk. An unsaved proof is still sent, and recollected after a
+        restart."""
         try:
             self.folder.mkdir(exist_ok=True)
             partial = (self.folder / name).with_suffix(".part")

@@ -183,7 +183,7 @@ class KeySigner(Signer):
 
 
 async def prepare(client: ChainClient, sender: Address, step: Step, gas_limit: int) -> Transaction:
-    """A step as an unsigned transaction, with the current fees and the sender's next nonce."""
+    """Build a step's unsigned transaction at current fees. The default nonce is the next one."""
     fees = await client.fees()
     nonce = await client.nonce_of(sender, "pending") if step.nonce is None else step.nonce
     return Transaction(client.chain_id, nonce, step.to, step.data, gas_limit, fees, step.wei)
@@ -315,8 +315,8 @@ def _is_concurrent(step: Step) -> bool:
 async def _send_together(
     client: ChainClient, steps: Sequence[Step], signer: Signer
 ) -> AsyncIterator[tuple[Step, Receipt]]:
-    """Send steps without waiting for each one's block, and yield them as they are mined. After a
-    failure, those that were sent before it are still yielded."""
+    """Send steps without waiting for each to be mined, and yield them with their receipts. If a
+    submission fails, yield the steps sent before it, then raise the error."""
     waiting = deque(steps)
     while waiting:
         pending: list[tuple[Step, bytes]] = []

@@ -55,7 +55,7 @@ def node_url() -> str:
 
 
 def url_of(network: str) -> str:
-    """The node that ape's configuration or a plugin has for a network choice."""
+    """Return the node URL that ape's configuration or a plugin gives for `network`."""
     ape_project.configure()
     provider = networks.get_provider_from_choice(network)
     if provider.network.is_dev:

@@ -98,7 +98,7 @@ def _check(file: IO[bytes]) -> None:
 
 
 def _sheets(workbook: Workbook, columns: Sequence[Column], layout: Layout) -> list[Any]:
-    """The sheets that have the columns; if there are none, those with the most similar header."""
+    """Return the sheets that have all `columns`, or else those with the most similar header."""
     sheets: list[Any] = [
         sheet for sheet in workbook.worksheets if layout.sheet in (None, sheet.title.strip())
     ]

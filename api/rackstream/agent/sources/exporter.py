@@ -109,9 +109,9 @@ class ExporterMeter:
         resolve: Resolve = addresses_of,
         stale_seconds: float = STALE_SECONDS,
     ) -> None:
-        """`parse` reads an exporter's text, and raises SourceUnavailable if it has no GPU.
+        """Create the meter. Raises ConfigurationError if a URL is invalid.
 
-        Raises ConfigurationError if a URL is invalid.
+        `parse` reads an exporter's text, and raises SourceUnavailable if the text has no GPU.
         """
         try:
             self._urls = [httpx.URL(url) for url in urls]
@@ -166,7 +166,7 @@ class ExporterMeter:
         return await _together(self._read_one(url, address) for address in addresses)
 
     async def _read_one(self, url: httpx.URL, address: str | None = None) -> Readings:
-        """The GPUs of one exporter; if it fails, none and the reason."""
+        """Read one exporter's GPUs. On failure, return no readings and an error message."""
         shown = str(url) if address is None else f"{url} at {address}"
         client = self._client if address is None else self._direct_client
         request = client.build_request("GET", url)

@@ -173,7 +173,7 @@ class NvmlMeter:
         reopen_seconds: float = REOPEN_SECONDS,
         with_pdi: bool = False,
     ) -> None:
-        """With `with_pdi`, each GPU's name ends in its chip's device id (PDI)."""
+        """Create the meter. `with_pdi` appends the chip's device id (PDI) to each GPU's name."""
         self._with_pdi = with_pdi
         self._nvml = nvml
         self._deadline_seconds = deadline_seconds
@@ -215,7 +215,7 @@ class NvmlMeter:
         await self._close_if_possible()
 
     async def _read_gpu(self, gpu: _Gpu) -> Reading | str | None:
-        """The GPU's reading, or why there is none. None if this container may not use the GPU."""
+        """Return the GPU's reading or an error message; None if this container may not use it."""
         gpu.has_failed = False
         try:
             reading = await gpu.calls.run(gpu.read, self._deadline_seconds)

@@ -13,9 +13,8 @@ class TraceSource:
     """Returns a replay's samples when the clock reaches them; at most one epoch per call."""
 
     def __init__(self, replay: Replay, after_ms: int | None, *, starts_now: bool = False) -> None:
-        """Continue after `after_ms`; None starts with the first sample. With `starts_now`, samples
-        of the past are left out.
-        """
+        """Start the replay after `after_ms`, or at the first sample if that is None. `starts_now`
+        skips samples from before the current time."""
         self._starts_now = starts_now
         self._replay = replay
         self._through_ms = replay.start_ms - 1 if after_ms is None else after_ms

@@ -77,7 +77,7 @@ class FinancingCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """One finding for each raised bid, loan and sale. Raises Unavailable or ChainError."""
+        """Yield a finding per raised bid, loan and sale. Raises Unavailable or ChainError."""
         for cluster_id in self._clusters:
             try:
                 seller = await seller_of(self._platform, cluster_id, self._to.number)

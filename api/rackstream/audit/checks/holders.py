@@ -55,7 +55,7 @@ class HolderCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[Finding]:
-        """One finding for each share and each of its holders. Raises Unavailable or ChainError."""
+        """Yield a finding per share contract and per holder. Raises Unavailable or ChainError."""
         shares: dict[Address, _Share] = {}
         for cluster_id in self._clusters:
             cluster = await self._registry.cluster(cluster_id, block=self._to.number)

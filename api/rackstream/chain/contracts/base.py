@@ -87,7 +87,7 @@ class Contract:
     async def newest_first(
         self, names: Sequence[str], *, from_block: int, first_indexed: int | str | None = None
     ) -> AsyncIterator[DecodedEvent]:
-        """The events with these names back to `from_block`, read only as far as they are consumed.
+        """Yield the events with these names, newest first, back to `from_block`. Fetches lazily.
 
         `first_indexed`, an integer or an address, filters the first indexed field.
         """

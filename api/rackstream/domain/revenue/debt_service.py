@@ -56,7 +56,7 @@ class DebtService:
         return max(self.instalments(), key=lambda due: due.amount_usd6)
 
     def burden_up(self, now: int) -> int:
-        """The next instalment, or the mean of the remaining ones if that is higher."""
+        """Return the larger of the next instalment and the mean of all remaining instalments."""
         left = [part.amount_usd6 for part in self.instalments() if part.due_at > now]
         return max(left[0], -(-sum(left) // len(left))) if left else 0
 
@@ -111,9 +111,8 @@ def interest_up(principal_usd6: int, rate_bps: int, seconds: int) -> int:
 
 
 def coverage_down(for_debt_usd6: int, due_usd6: int) -> int | None:
-    """The debt service coverage ratio (DSCR) in 1/10,000: income after running cost ÷ what fell due
-    to lenders. None if nothing fell due.
-    """
+    """Return the debt service coverage ratio (DSCR) in basis points; None if nothing fell due. The
+    ratio is income after running cost ÷ the amount due to lenders."""
     return for_debt_usd6 * BPS // due_usd6 if due_usd6 else None
 
 
@@ -133,7 +132,7 @@ def hardware_value_down(
 
 
 def first_floor_up(book_usd6: int, price_usd6: int) -> int:
-    """The floor of a first auction, from the hardware's book value and its price."""
+    """Compute the minimum bid of a first auction from the hardware's book value and price."""
     return max(next_floor_up(book_usd6), -(-price_usd6 // 10))
 
 

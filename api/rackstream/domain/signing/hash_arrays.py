@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from rackstream.domain.signing.hashing import keccak256_each
 
 MIN_VECTORISED: Final = 256
-"""Fewer messages are hashed one by one, so that a small job need not load the compiler."""
+"""The fewest messages to vectorise. Smaller jobs hash one by one, to avoid loading the compiler."""
 
 _RATE: Final = 17
 """The number of words that one permutation absorbs."""
@@ -27,7 +27,7 @@ def keccak256_array(messages: NDArray[Any]) -> NDArray[np.void]:
 
 
 def keccak256_columns(words: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """The hash of each column. Messages and hashes are words, the least significant byte first."""
+    """Hash each column. Messages and hashes are columns of little-endian 64-bit words."""
     size, count = words.shape
     if count < MIN_VECTORISED or not _may_compile():
         messages = np.ascontiguousarray(words.T).view(f"V{8 * size}").ravel().tolist()

@@ -23,7 +23,7 @@ def keccak256(data: bytes) -> Digest:
 
 
 def keccak256_each(messages: Iterable[bytes]) -> Iterator[Digest]:
-    """keccak256 of each message, without a call in Python for any of them."""
+    """Hash each message with keccak256. The loop runs in C, without Python's call overhead."""
     return map(_keccak_256.digest, map(_keccak_256, messages))
 
 

@@ -35,7 +35,7 @@ def to_blocks(shards: Sequence[bytes]) -> list[Block]:
 
 
 def selected_json(stored: StoredBatches, selection: Selection) -> bytes:
-    """The selected batches as their agents signed them, one a line, without repeats."""
+    """Encode the selected signed batches as JSON, one per line, without duplicates."""
     lines = json_lines(_selected(stored, selection, None))
     return b"".join(dict.fromkeys(lines.splitlines(keepends=True)))
 
@@ -43,7 +43,7 @@ def selected_json(stored: StoredBatches, selection: Selection) -> bytes:
 def selected_samples(
     stored: StoredBatches, selection: Selection, gpu_ids: Collection[bytes]
 ) -> list[Sample]:
-    """The samples of the selected batches that have one of these GPUs."""
+    """Return all samples of each selected batch that includes one of these GPUs."""
     batches = unpack_batches(_selected(stored, selection, gpu_ids))
     return [sample for found in batches for sample in found.signed.batch.samples]
 

@@ -36,7 +36,8 @@ _COST_SCALE: Final = 36 * 10**9
 
 
 async def newest_block(platform: Platform) -> BlockReader:
-    """A reader of the newest block, final or not, so that a command sees the previous command."""
+    """Return a reader of the newest block, final or not, so a command sees the last one's
+    effect."""
     reader = ChainReader(platform, depth=0, cache_seconds=0)
     return await reader.latest()
 

@@ -62,7 +62,8 @@ class ShareYield:
 
     @property
     def write_off_bps(self) -> int | None:
-        """The yearly write-off in basis points, rounded up; None once nothing is left of it."""
+        """Return the yearly write-off in basis points, rounded up; None after the hardware's
+        life."""
         left = self.life_left_seconds
         return -(-YEAR_SECONDS * BPS // left) if left > 0 else None
 
@@ -135,7 +136,7 @@ async def read_prices(
 
 
 def _age(cluster: ClusterReading, now: int) -> int:
-    """Seconds since it went live; 0 before that, and once it is retired."""
+    """Return the seconds since the cluster went live; 0 if it is not yet live or is retired."""
     if cluster.registered.status not in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED):
         return 0
     return now - cluster.registered.first_epoch * EPOCH_SECONDS

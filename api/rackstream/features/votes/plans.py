@@ -78,7 +78,7 @@ class TrusteeRequest:
 
 
 async def delegate(platform: Platform, holder: Address, cluster_id: int, to: Address) -> Plan:
-    """Let `to` vote with the holder's shares; the zero address ends that.
+    """Plan the delegation of the holder's votes to `to`. The zero address ends a delegation.
 
     Raises VoteRefused if `to` has no vote.
     """

@@ -33,9 +33,9 @@ class Reports:
         self._debts: dict[Address, Mapping[Address, int]] = {}
 
     async def publish(self, requests: Sequence[int]) -> None:
-        """Store this process's report if it has changed. `requests` are by partition.
+        """Store this process's report if it has changed. Raises StoreUnavailable.
 
-        Raises StoreUnavailable.
+        `requests` has the number of requests in each partition.
         """
         report = {
             "requests": requests,

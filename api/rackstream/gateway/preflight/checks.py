@@ -38,9 +38,8 @@ from rackstream.settings import GatewaySettings
 from rackstream.types import Address
 
 MAX_CLOCK_LAG_SECONDS: Final = 60
-"""A clock that lags the newest block by more is wrong: the gateway would accept expired keys and
-quotes.
-"""
+"""The most that the clock may lag the newest block. With a slower clock, the gateway would accept
+expired keys and quotes."""
 
 _SERVICE: Final = "gateway"
 _ANSWER_SECONDS: Final = 20.0

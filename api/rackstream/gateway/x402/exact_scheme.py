@@ -450,7 +450,7 @@ class ExactScheme:
         )
 
     async def response(self, known: AcceptedPayment) -> PaymentResponse:
-        """Like `response_for`, but with the pending transaction if one was sent."""
+        """Build the payer's response, with the hash of the pending transaction if one was sent."""
         return self.response_for(
             replace(known, tx_hash=await self.batch_settler.transaction_of(known))
         )

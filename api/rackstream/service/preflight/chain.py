@@ -24,10 +24,11 @@ from rackstream.types import LOCAL_CHAIN_ID, Address
 _NODE_TIMEOUT_SECONDS: Final = 5.0
 
 MAX_BLOCK_AGE_SECONDS: Final = 600
-"""No supported chain goes this long without a block: either the node lags, or the clock is fast."""
+"""The maximum age of the newest block. No supported chain goes this long without a block, so an
+older block means that the node lags or the clock is fast."""
 
 _FEW_BLOCKS: Final = 1_000
-"""The first start takes long if a node returns the events of fewer blocks per request."""
+"""A node that serves events for fewer blocks per request makes a service's first start slow."""
 
 _ANY_ACCOUNT: Final = Address("0x" + "00" * 20)
 
@@ -156,9 +157,8 @@ async def events(client: ChainClient, deployment: Deployment) -> AsyncIterator[F
 
 
 async def blocks(client: ChainClient, confirmations: int | None, prefix: str) -> Finding:
-    """Show the block time and the numbers of blocks that follow from it. Check that the node has
-    the state of the newest confirmed block.
-    """
+    """Report the block time and the block counts derived from it. Check that the node has the state
+    of the newest confirmed block."""
     block_time, depth = await client.block_time(), await depth_of(client, confirmations)
     if client.chain_id == LOCAL_CHAIN_ID:
         return good("blocks", f"the local chain; a transaction counts after {depth} blocks")

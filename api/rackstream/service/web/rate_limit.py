@@ -87,9 +87,8 @@ class RateLimit:
         paid_header: str,
         on_refused: Callable[[], None],
     ) -> None:
-        """A successful response with `paid_header` counts as paid. `on_refused` is called for each
-        request that gets 429.
-        """
+        """Wrap `app`. A successful response with `paid_header` counts as paid. `on_refused` is
+        called for each request that gets 429."""
         self._app = app
         self._allowance = allowance
         self._paid_header = paid_header.lower().encode()

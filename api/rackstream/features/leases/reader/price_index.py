@@ -117,7 +117,7 @@ class NewLeaseReader:
             )
 
     async def read(self, book: LeaseBook, block: Block) -> list[IndexedLease]:
-        """The leases that were rented in the window before `block`, given the `book` at `block`."""
+        """Read the leases rented in the WINDOW_DAYS before `block`. `book` is as of that block."""
         leases = await self._rented_after(book, block.time - WINDOW_DAYS * SECONDS_A_DAY)
         declared = await self._relations.until(block.number) if leases and self._relations else []
         related = {(event.fields["clusterId"], event.fields["account"]) for event in declared}
