@@ -28,7 +28,7 @@ class RentPayersReader(EventReader):
         self._indexed = (None, word(cluster_id))
 
     async def earnings(self, since: int, to: int) -> list[DecodedEvent]:
-        """The events by which the cluster earned something in these blocks, oldest first."""
+        """Return the lease events in these blocks that paid the cluster, oldest first."""
         start = max(since, self._start)
         events = await self._events(self._leases, ("Settled", "Ended"), start, to, *self._indexed)
         return [event for event in events if _earned_usd6(event)]

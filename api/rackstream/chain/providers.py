@@ -95,8 +95,8 @@ class Providers:
             await node.close()
 
     def pace(self, local_seconds: float, public_seconds: float = 2.0) -> float:
-        """The pause of a loop that polls. It is longer on a public chain, whose providers bill each
-        request."""
+        """Return the polling interval in seconds. It is longer on a public chain, whose providers
+        bill each request."""
         return public_seconds if self.is_public else local_seconds
 
     # -- the head ---------------------------------------------------------------------------------
@@ -123,7 +123,7 @@ class Providers:
         return float("nan") if self._head is None else self._age_of(self._head)
 
     def _age_of(self, head: Block) -> float:
-        """The head's age by its timestamp, or the time since it changed if that is longer."""
+        """Return the seconds since the head's timestamp or its last change, whichever is more."""
         is_known = self._head is not None and self._head.hash == head.hash
         unchanged = time.monotonic() - self._changed_at if is_known else 0
         return max(SystemClock().now() - head.time, unchanged)
@@ -287,7 +287,6 @@ class Providers:
 
     @property
     def node(self) -> Node:
-        """The node in use."""
         return self._usable()[0]
 
     def _usable(self) -> list[Node]:

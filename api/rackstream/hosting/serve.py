@@ -236,7 +236,8 @@ async def _hand_out(config: Config, platform: Platform, submitted: set[bytes], s
 
 
 def _rotate_logs(config: Config) -> None:
-    """Keep one earlier part of each log. The services append, so it is truncated in place."""
+    """Copy each oversized log to `<name>.1`, then truncate it in place, as services append to
+    it."""
     for log in [*config.data.glob("logs/*.log"), *config.data.glob("postgres/log")]:
         if log.stat().st_size > _MAX_LOG_BYTES:
             # On a full disk, the old lines are dropped.

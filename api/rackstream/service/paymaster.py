@@ -1,10 +1,10 @@
-"""Passes wallets' requests on to the platform's paymaster (ERC-7677), whose URL is a secret.
+"""Forwards wallets' requests to the platform's paymaster (ERC-7677), whose URL is a secret.
 
 1. A page that plans calls for an admitted wallet gets a ticket for them.
 2. The wallet's user operation must have this sender and exactly these calls.
 3. The operation's highest possible cost is charged to the budgets before the wallet gets an answer.
 
-An account's code can give its calldata any meaning. So only the budgets bound the cost.
+Only the gas budgets limit the cost, because an account's code can give its calldata any meaning.
 """
 
 from __future__ import annotations
@@ -160,7 +160,7 @@ def _spellings(encoded_calls: bytes) -> Iterator[bytes]:
 
 
 def _max_cost(operation: Mapping[str, Any], result: Mapping[str, Any], entry_point: str) -> int:
-    """The EntryPoint's required prefund in wei (ERC-4337). The paymaster can raise limits."""
+    """Compute the ERC-4337 prefund in wei, using the paymaster's gas limits where higher."""
 
     def highest(name: str) -> int:
         values = (part[name] for part in (operation, result) if part.get(name) is not None)

@@ -126,7 +126,6 @@ class AgreementStore:
         )
 
     async def proposal(self, root: Digest) -> bytes | None:
-        """The content of the proposal with this root."""
         rows = await self._database.rows(_PROPOSAL, root=root)
         return rows[0].content if rows else None
 

@@ -182,7 +182,7 @@ class JournalStore:
     async def channels(
         self, places: Collection[tuple[Address, Address]]
     ) -> dict[tuple[Address, Address], StoredChannel]:
-        """The known channels among these, after all earlier writes have finished."""
+        """Wait for earlier writes, then load the stored channels of these (payer, key) pairs."""
         async with self._database.settled() as connection:
             rows = await connection.execute(
                 text(

@@ -164,7 +164,6 @@ class ReportStore:
         return None
 
     async def report(self, root: Digest) -> PostedReport | None:
-        """The report on chain with this root."""
         rows = await self._database.rows(_REPORT, root=root)
         return _posted(rows[0]) if rows else None
 
@@ -182,7 +181,7 @@ class ReportStore:
         return [WaitingFigures(ClusterId(row[0]), Epoch(row[1]), *row[2:]) for row in rows]
 
     async def without_proposal(self, limit: int) -> list[tuple[Digest, Epoch]]:
-        """Reports on chain whose proposals, and so samples, are unknown here, newest first."""
+        """List the posted reports whose proposal (and thus samples) is not stored, newest first."""
         rows = await self._database.rows(_WITHOUT_PROPOSAL, limit=limit)
         return [(Digest(row.root), Epoch(row.epoch)) for row in rows]
 

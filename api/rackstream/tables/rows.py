@@ -98,7 +98,7 @@ class Rows:
         return self._places[key]
 
     def other_columns(self) -> dict[int, str]:
-        """The names of the columns that are neither wanted nor filtered by, by their index."""
+        """Map index to name for the columns that are neither requested nor used in a filter."""
         taken = {*self._indexes, *(index for index, _ in self._only)}
         names = enumerate(map(str.strip, self._header.names))
         return {index: name for index, name in names if name and index not in taken}

@@ -4,7 +4,7 @@
 2. Each cluster's quote names that owner.
 3. The statement names the weights that the cluster's model server reports.
 
-The gateway passes on what its servers report. Step 3 therefore finds a wrong deployment, but not
+The gateway forwards what its servers report. Step 3 therefore finds a wrong deployment, but not
 an operator who lies.
 """
 
@@ -131,7 +131,7 @@ class ModelCheck:
 
 
 def _stated_models(answer: object) -> list[tuple[str, list[_ListedServer]]]:
-    """The models with a statement in an answer of `/v1/models`. Raises InvalidInput."""
+    """Parse `/v1/models`, and return the models that have a statement. Raises InvalidInput."""
     match answer:
         case {"data": list(models)}:
             found = []

@@ -64,10 +64,9 @@ class ProofCheck:
     async def admitted(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, lines: bytes
     ) -> dict[GpuId, str]:
-        """The shard's GPUs that these proofs admit, with their PDIs. An invalid proof admits none.
-
-        Raises NotFound without a manifest, Unavailable or ChainError.
-        """
+        """Verify the proofs in `lines`, and return the PDI of each GPU that they admit in the
+        shard. An invalid proof admits no GPU. Raises NotFound if the manifest is missing,
+        Unavailable or ChainError."""
         judged = [await self._judged(line, epoch) for line in lines.splitlines()]
         valid = [proof for proof in judged if proof is not None]
         own = [proof for proof in valid if (proof.cluster_id, proof.epoch) == (cluster_id, epoch)]

@@ -131,7 +131,7 @@ class Directory:
         return signed
 
     async def publish(self, announcement: Announcement) -> None:
-        """Send an announcement to the server, unless it was in the platform file when that was
+        """Send an announcement to the server, unless the platform file already listed it at the
         last read. Raises PeerUnavailable."""
         if self.url is None or announcement in self._published:
             return

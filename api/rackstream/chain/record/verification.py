@@ -144,10 +144,10 @@ async def is_of_another_local_chain(platform: Platform) -> bool:
 async def past_transaction(
     client: ChainClient, tx_hash: str, block: int
 ) -> Mapping[str, Any] | None:
-    """A transaction that is said to be in `block`, as JSON-RPC returns it; None if it is not.
+    """Fetch a transaction as JSON-RPC returns it; None if it is not found.
 
-    Nodes index only recent transactions (geth: those of 2,350,000 blocks) but keep their blocks.
-    Raises HistoryMissing if the node lacks the block too.
+    Falls back to searching `block`, because nodes keep old blocks but index only recent
+    transactions (geth: 2,350,000 blocks). Raises HistoryMissing if the node lacks the block.
     """
     try:
         if found := await client.request("eth_getTransactionByHash", [tx_hash]):
@@ -222,7 +222,7 @@ def _wiring_findings(
 
 
 def _values(record: ContractRecord, released: ReleasedContract) -> Iterator[Argument]:
-    """The recorded arguments with the ABI's types: large integers are strings in the file."""
+    """Yield the recorded constructor arguments, converting integers stored as strings to int."""
     arguments = record.constructor_arguments.values()
     for parameter, value in zip(released.inputs, arguments, strict=True):
         yield int(value) if parameter["type"].startswith("uint") else value

@@ -123,7 +123,7 @@ def _edges(epochs: Sequence[int]) -> list[datetime]:
 
 
 def _hours(axes: Any, result: DemoResult, *, whole: bool) -> tuple[datetime, datetime]:
-    """Set up the time axis, for the trace or until the stream runs out. Returns its limits."""
+    """Set up the time axis and return its limits. `whole` extends it to the income stream's end."""
     from matplotlib import dates
 
     untyped: Any = dates

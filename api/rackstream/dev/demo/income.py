@@ -89,7 +89,6 @@ class Income:
 
     @property
     def used_usd6(self) -> int:
-        """The used part of the x402 payments."""
         return sum(batch.amount_usd6 for batch in self.settlements)
 
 
@@ -151,7 +150,7 @@ async def income_of(
 async def _settlements(
     settler: X402Settler, payments: InferencePayments, *, from_block: int, block: int
 ) -> tuple[Settlement, ...]:
-    """The batches of x402 payments, which the gateway settles before it reports their usage."""
+    """Read the x402 batches, matching each settlement with its later usage report, if any."""
     events = await settler.events(
         ["SettledAhead", "Allocated"], from_block=from_block, to_block=block
     )

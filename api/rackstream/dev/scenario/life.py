@@ -89,7 +89,7 @@ class ModelDiffers(RackstreamError):
 
 @dataclass(frozen=True)
 class _Totals:
-    """The contracts' totals after a payday, for the next month's differences."""
+    """The contracts' running totals after a payday, used to compute the next month's amounts."""
 
     operator: int
     assigned: tuple[int, ...]
@@ -156,8 +156,8 @@ class Life:
     # -------------------------------------------------------------- a month
 
     def _pass_days(self, days: int, month: int, replacement: Sequence[VehicleCall] = ()) -> None:
-        """Post each day's reports at its end. The last day's are left for the caller's next
-        block."""
+        """Advance by `days`, posting each day's reports at the end of that day. The last day's
+        reports stay queued for the caller's next block."""
         for day in range(days):
             if day:
                 self._mine()
@@ -446,7 +446,8 @@ class Life:
     def _compare(
         self, month: int, income: int, streamed: Sequence[int], is_default: bool
     ) -> MonthResult:
-        """Read the month's result from the contracts. `streamed` is the holders' earlier income."""
+        """Compare the contracts with the model, and return the month's result. `streamed` is the
+        holders' earlier income."""
         offered, model, now = self._offered, self._model, self._now
         waterfall, plan = self._platform.waterfall, self._plan
         state, (_, assigned, _), *incomes = offered.chain.read(

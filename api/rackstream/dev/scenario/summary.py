@@ -63,7 +63,7 @@ def ratio(bps: int) -> str:
 
 
 def _short(usd6: int) -> str:
-    """Whole dollars; from a hundred million on in millions, from ten billion on in billions."""
+    """Format as whole dollars, as millions (from $100m), or as billions (from $10bn)."""
     whole = usd6 // 10**6
     if whole >= 10**10:
         return f"${whole / 10**9:,.2f}bn"
@@ -256,7 +256,7 @@ def _reserves(results: Sequence[ReserveResult]) -> Table:
 
 
 def as_json(outcome: LifeOutcome, reserves: Sequence[ReserveResult]) -> dict[str, Any]:
-    """All figures. Amounts are texts of whole 10⁻⁶ dollars, because JSON numbers are not exact."""
+    """Convert all figures to JSON. Amounts are strings in 10⁻⁶ dollars, as JSON numbers round."""
     document = {
         **asdict(outcome),
         "reserves": [asdict(reserve) for reserve in reserves],

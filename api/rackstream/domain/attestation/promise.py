@@ -34,7 +34,7 @@ class Level(StrEnum):
 
 
 class Name(NamedTuple):
-    """A `gpuModel` or a GPU's name without its suffix, and the suffix if it has one."""
+    """A `gpuModel` or GPU name, split into its base and optional suffix (chip family or PDI)."""
 
     base: str
     family: str | None = None

@@ -35,7 +35,7 @@ class ReportedWeights:
         return "file with SHA-256" if self.kind == "file" else "revision"
 
     def stated_in(self, statement: ModelStatement) -> list[str]:
-        """The digests of the same kind (file hashes or revision) that a statement lists."""
+        """Return the statement's file hashes or its revision, whichever matches `self.kind`."""
         if self.kind == "file":
             return [file.hex() for file in statement.files]
         return [statement.revision] if statement.revision else []

@@ -13,7 +13,6 @@ def epoch_at(timestamp: int) -> Epoch:
 
 
 def epoch_at_ms(at_ms: int) -> Epoch:
-    """The epoch that contains the Unix millisecond `at_ms`."""
     return Epoch(at_ms // EPOCH_MS)
 
 

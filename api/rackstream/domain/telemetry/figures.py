@@ -53,9 +53,8 @@ class ClusterFigures:
     billable_gpu_seconds: int
 
     def __post_init__(self) -> None:
-        """Raises OutOfRange for a field that is not a uint32 or for cluster 0, Incoherent if the
-        order above is violated.
-        """
+        """Validate the fields. Raises OutOfRange for cluster 0 or a field that is not a uint32, and
+        Incoherent unless billable ≤ busy ≤ available ≤ contracted."""
         if not 1 <= self.cluster_id <= UINT32_MAX:
             raise OutOfRange("clusterId", self.cluster_id, 1, UINT32_MAX)
         for field, value in (

@@ -28,7 +28,7 @@ from rackstream.errors import Malformed, Oversized
 from rackstream.types import MAX_GPUS, ClusterId, Digest, GpuId
 
 MAX_PAGE_BYTES: Final = 8 * 1024 * 1024
-"""Room for the longest UUIDs. A usual page has 1 MB."""
+"""A page's size limit, large enough for the longest UUIDs. A usual page has 1 MB."""
 
 _START: Final = re.compile(rb'\{"clusterId":([1-9][0-9]{0,9}),"gpus":\[\n')
 _END: Final = b"\n]}"

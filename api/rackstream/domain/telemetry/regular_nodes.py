@@ -158,7 +158,7 @@ class _Part(NamedTuple):
 
 
 def _sums(values: NDArray[Any], ends: _Positions) -> NDArray[np.uint64]:
-    """The sums, modulo 2⁶⁴, of the consecutive groups that end before these positions."""
+    """Sum consecutive slices of `values`, modulo 2⁶⁴. `ends` has each slice's exclusive end."""
     sums: NDArray[np.uint64] = np.cumsum(values, dtype=np.uint64).take(ends - 1)
     sums[1:] -= sums[:-1].copy()
     return sums

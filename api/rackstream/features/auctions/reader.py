@@ -127,7 +127,7 @@ class Sale:
         return self.lot is not None and any(bid.bidder == bidder for bid in self.bids)
 
     def winning_division(self, now: int) -> PriceDivision | None:
-        """The division of a leading bid that can buy the cluster; None if there is no such bid."""
+        """Return how the leading bid's price would be split; None if no bid can buy the cluster."""
         can_win = self.stage(now) in (Stage.BIDDING, Stage.CLOSING) and not self.is_below_floor
         return self.division if can_win else None
 

@@ -83,7 +83,8 @@ class GatewayReader:
         return await self.get(f"/v1/models/{quote(model, safe='')}/statement")
 
     async def get(self, path: str, also: int = httpx.codes.OK) -> bytes | None:
-        """The body of an answer with status 200 or `also`; None for 404."""
+        """GET `path` and return the body; None for 404. Accepts only status 200 and status
+        `also`."""
         body = bytearray()
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS), self._http.stream("GET", path) as answer:

@@ -20,7 +20,7 @@ from rackstream.types import Address, ClusterId
 
 _PARALLEL: Final = 32
 _MAX_FOLLOWED: Final = 50
-"""With more contracts than this, none is added to the client's followed ones, to leave it room."""
+"""With more contracts than this, skip `client.follow`, to leave the client room for others."""
 
 _Events = tuple[DecodedEvent, ...]
 

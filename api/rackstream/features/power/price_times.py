@@ -265,7 +265,7 @@ class PriceTimes:
         return {hour: start + index * length for index, hour in enumerate(hours)}
 
     def _within_hours(self, cells: Sequence[TimeCells]) -> list[int]:
-        """The seconds from the start of each row's hour to that of its numbered interval."""
+        """Convert each row's interval number to an offset in seconds from the start of its hour."""
         if "interval" not in self._rows:
             return [0] * len(cells)
         numbers = {cell.interval for cell in cells}
@@ -278,8 +278,8 @@ class PriceTimes:
         )
 
     def _flagged(self, times: list[ClockTime], cells: Sequence[TimeCells]) -> list[ClockTime]:
-        """Mark the flagged times as the repeated hour at the end of summer time. Ignore the flags
-        if any is on a time that occurs only once, because they then mean summer time."""
+        """Mark the flagged times as the repeated hour at the end of summer time. Ignore all flags
+        if a flagged time occurs only once: the column then marks summer time, not repeats."""
         flags = [cell.repeated.casefold() in _YES for cell in cells]
         zone = self._zone
         flagged = [time for time, flag in zip(times, flags, strict=True) if flag]

@@ -26,7 +26,7 @@ class Peer:
         self._is_closed = False
 
     async def link(self) -> OutgoingLink | None:
-        """A link that takes requests; None if the process cannot be reached now."""
+        """Return a usable link, reconnecting if needed; None if the peer is unreachable."""
         if not self._is_closed and not (self._link and self._link.is_usable):
             if self._opening is None or self._opening.done():
                 self._opening = asyncio.create_task(self._open())

@@ -137,7 +137,7 @@ def output_texts(choice: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def begun_calls(choice: Mapping[str, Any]) -> int:
-    """The tool calls that begin in a choice: those with a name."""
+    """Count the tool calls that begin in a choice, which are those with a function name."""
     output = choice.get("delta") or choice.get("message")
     calls = output.get("tool_calls") if isinstance(output, Mapping) else None
     functions = [
@@ -185,8 +185,8 @@ def context_error(reason: str, details: Mapping[str, Any] | None = None) -> Requ
 
 
 def suspected_error(status: int, body: bytes) -> RequestError | None:
-    """The error to show the customer if a status 500 proves to be the request's fault. None if the
-    server gives no reason."""
+    """Parse a status 500 response into an error for the customer, to be shown if the request proves
+    to be at fault. Return None for other statuses, or if the server gives no reason."""
     try:
         message, _ = _message(from_json(body))
     except ValueError:

@@ -311,7 +311,7 @@ class PaidInference:
     def _question(
         self, request: InferenceRequest, served: ServedModel, length: AnswerLength, tokens: int
     ) -> tuple[str, bytes]:
-        """The path and body to send to the server, for answers of at most `tokens`."""
+        """Build the path and body for the model server, limiting the answer to `tokens` tokens."""
         info, model = self.model_info, served.upstream_model
         if request.endpoint is Endpoint.EMBEDDINGS and info.runs(served, Software.OLLAMA):
             return ollama.EMBED_PATH, ollama.embed_question(request, model)

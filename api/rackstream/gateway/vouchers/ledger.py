@@ -189,7 +189,7 @@ class Channel:
             self.promised_usd6, self.signature = amount, voucher.signature
 
     def forget_used(self) -> None:
-        """Accept only higher amounts from now on: the present vouchers may be public."""
+        """Treat all vouchers up to the highest amount so far as used, since they may be public."""
         self.used.clear()
         self.used_above_usd6 = self.promised_usd6
 

@@ -79,7 +79,8 @@ class RefundSender:
             await asyncio.sleep(pause)
 
     async def step(self) -> bool:
-        """Do one step. Returns whether there is nothing more to do now."""
+        """Advance the current refund, or start the next. Return True if nothing is left to do
+        now."""
         self.metrics.refunds_owed.set(await self.store.owed_usd6())
         refund = await self.store.open() or await self._form()
         if refund is None:

@@ -1,4 +1,4 @@
-"""Whether this reporter has an epoch's batches, or should wait for more."""
+"""Decides whether this reporter has all of an epoch's batches, or should wait for more."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Works ahead for clusters whose epochs take long to compute.
+"""Precomputes results for clusters whose epochs take long to compute.
 
 - `close`: computes an epoch as soon as it is closed, while the proposer does the same. A proposal
   is then validated at once. This also stores the sums for metrics, under all rules.

@@ -105,7 +105,7 @@ class OfferingSetup:
         await self._note(f"The supplier is paid {dollars(released)} on order")
 
     async def go_live(self) -> LocalFinancing:
-        """Let the lenders get ready for the loan, and go live."""
+        """Admit and fund the lenders, approve their deposits, and take the cluster live."""
         actors, (loan,) = self._actors, self._plan.loans
         vehicle = Vehicle(self._chain.client, (await self._totals()).vehicle)
         (facility,) = await vehicle.facilities()

@@ -20,8 +20,8 @@ from rackstream.types import Address
 
 
 async def offered_vehicle_of(platform: Platform, cluster_id: int) -> Vehicle:
-    """The Vehicle that offered a cluster's shares. Its loans are repaid even if the registrar has
-    replaced it as issuer. Raises UnknownCluster, NoVehicle."""
+    """Return the Vehicle that offered a cluster's shares. The Vehicle's loans are still repaid
+    after the registrar replaces it as issuer. Raises UnknownCluster, NoVehicle."""
     await platform.cluster(cluster_id)
     return await offered_by(platform, cluster_id) or await vehicle_of(platform, cluster_id)
 

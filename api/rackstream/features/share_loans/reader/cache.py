@@ -43,7 +43,8 @@ class AccountShareLoans:
 
 @dataclass(frozen=True, slots=True)
 class ClusterLending:
-    """A cluster's counts of open offers and loans, and the best public rate for REAL_USD6."""
+    """A cluster's counts of open offers and loans, and the lowest rate at which public offers
+    together cover a loan of REAL_USD6."""
 
     cluster_id: ClusterId
     offers: int
@@ -52,10 +53,10 @@ class ClusterLending:
 
 
 class ShareLoanCache:
-    """Reads at a visitor's block. A deployment without ShareLoans has no offers and no loans.
+    """Caches offers and loans per block. A deployment without ShareLoans has neither.
 
     Loans are ordered by urgency: auctions, called loans, those with a borrower's price, other open
-    ones, repaid ones. All readings raise the errors of `ChainClient.request`.
+    ones, repaid ones. All methods raise the errors of `ChainClient.request`.
     """
 
     def __init__(self, platform: Platform, market: ShareOfferReader) -> None:
@@ -113,7 +114,8 @@ class ShareLoanCache:
         )
 
     async def lending(self, block: Block, after: int, limit: int) -> list[ClusterLending]:
-        """The first `limit` clusters above `after` with open offers or loans, by id."""
+        """Summarise the first `limit` clusters with open offers or loans and an id above
+        `after`."""
         book = await self.book(block)
         offered = (id_ for id_ in book.standing.names() if any(book.open_offers(block.time, id_)))
 

@@ -34,7 +34,7 @@ _PARALLEL: Final = 8
 
 
 class ChainMoment(NamedTuple):
-    """One moment of the chain: events up to `block`, and the state `at` the Unix second `time`."""
+    """A point in time to read: events up to `block`, state at block `at`, Unix second `time`."""
 
     block: int
     time: int
@@ -120,7 +120,8 @@ class ShareLoanReader:
         return ShareLoanBook() if self._books is None else await self._books.at(block)
 
     async def funded(self, posted: Iterable[PostedLoanOffer], at: At) -> list[FundedLoanOffer]:
-        """Open offers by cluster, the lowest rate first. Uncovered offers come last."""
+        """Add each offer's covered amount. Sort by cluster, then covered before uncovered, public
+        before reserved, and the lowest rate first."""
         offers = list(posted)
         makers = {offer.terms.maker for offer in offers}
         found = await map_concurrently(lambda maker: self.funds_of(maker, at), makers, _PARALLEL)
