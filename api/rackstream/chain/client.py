@@ -89,8 +89,8 @@ class ChainClient(Providers):
         say: Callable[[str], None] | None = None,
         **options: Any,
     ) -> Self:
-        """A client that keeps the deployment's old events on disk, unless the chain is local.
-        `say` shows the progress of a long reading; by default it is logged."""
+        """Create a client that caches the deployment's old events on disk, unless the chain is
+        local. `say` shows the progress of long reads; by default, progress is logged."""
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
         if client.is_public and deployment.origin is not None:
             client._cache = EventCache(client, deployment, say or _log)
@@ -163,7 +163,7 @@ class ChainClient(Providers):
         return nonce
 
     async def settled_nonce(self, address: Address) -> int:
-        """An account's next nonce in a block that all usable nodes have."""
+        """Return an account's next nonce as of a block that even lagging nodes have."""
         if not (lag := await self.lag_blocks()):
             return await self.nonce_of(address)
         return await self.nonce_of(address, max((await self.block()).number - lag, 0))
@@ -228,8 +228,7 @@ class ChainClient(Providers):
         to_block: int,
         is_newest_first: bool = False,
     ) -> AsyncIterator[Log]:
-        """Iterate over matching events, reading only as far as the caller goes. Both blocks are
-        included."""
+        """Yield the matching events from `from_block` to `to_block`, inclusive. Fetches lazily."""
         wanted, cache = LogFilter(addresses, topics), self._cache
         if cache is not None and self._is_following:
             await cache.keep_up()

@@ -110,9 +110,7 @@ class Deployment:
 
     @property
     def origin(self) -> ContractRecord | None:
-        """The MetricsOracle, which emitted an event when it was created. A node without this event
-        does not have the deployment's history.
-        """
+        """Return the MetricsOracle's record. Its creation event shows if a node has old events."""
         return self.contracts.get("MetricsOracle")
 
     @property

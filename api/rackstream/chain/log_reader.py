@@ -41,7 +41,7 @@ _HISTORY_SECONDS: Final = 60.0
 """The time for which a node that had old events is assumed to keep them."""
 
 _REPEAT_SECONDS: Final = 0.2
-"""Pause until a refused range is requested once more, because the reason may have passed."""
+"""The delay before retrying a refused range once, since the refusal may be temporary."""
 
 _MIN_SLOW_BLOCKS: Final = 100
 """Timeouts do not reduce the range below this, because the node may just be down."""

@@ -127,7 +127,7 @@ async def _contracts(platform: Platform) -> AsyncIterator[tuple[str, Address, in
 
 
 async def _financing(platform: Platform) -> AsyncIterator[tuple[str, Address]]:
-    """The Vehicles, governors and facilities of all clusters. Records do not have them."""
+    """Yield all clusters' Vehicles, governors and facilities, which the deployment record omits."""
     if platform.deployment.find("Offering") is None:
         return
     for cluster_id in range(1, await platform.registry.cluster_count() + 1):

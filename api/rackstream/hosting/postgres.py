@@ -100,7 +100,8 @@ class Postgres:
 
     @contextmanager
     def running(self) -> Iterator[Postgres]:
-        """Use the server of `serve`, or else run one during the block."""
+        """Ensure that the server runs during the block. Stop it afterwards unless it already
+        ran."""
         was_running = self.has_process
         self.start()
         try:

@@ -70,7 +70,7 @@ class TaskContext:
         return block.number - await self.platform.client.blocks_in(SETTLED)
 
     async def simulate(self, step: Step) -> int | None:
-        """The number that a step would return, 0 if it returns none. None if it would revert."""
+        """Simulate a step. Return its integer result, 0 if it has none, or None if it reverts."""
         assert step.to is not None
         try:
             answer = await self.platform.client.call(step.to, step.data, sender=self.account)

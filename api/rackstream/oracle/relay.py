@@ -1,8 +1,8 @@
-"""`rackstream oracle relay`: runs at a cluster and passes its agents' batches to one reporter.
+"""`rackstream oracle relay`: runs at a cluster and forwards its agents' batches to one reporter.
 
-Agents use it like the reporter. It collects their batches, sends many in one request, and gives
-each agent the reporter's answer. It has no key and stores nothing: without an answer, an agent
-keeps its batch and sends it again. Queries and the chips' proofs are passed on as they are.
+Agents call the relay as they would the reporter. The relay sends many batches in one request, and
+gives each agent the reporter's answer. It has no key and stores nothing: an agent that gets no
+answer keeps its batch and resends it. Queries and the chips' proofs are forwarded unchanged.
 """
 
 from __future__ import annotations

@@ -111,8 +111,8 @@ class Database:
     def __init__(
         self, url: str, timeouts: Timeouts | None = None, *, is_shared: bool = False
     ) -> None:
-        """`url` is an SQLAlchemy address, e.g. `postgresql+psycopg://user@host/name`. Set
-        `is_shared` if other processes write to the database too (`store.processes`)."""
+        """Create the pool for an SQLAlchemy `url`, such as `postgresql+psycopg://user@host/name`.
+        Set `is_shared` if other processes write to the database too (`store.processes`)."""
         self.url = url
         self._timeouts = timeouts or Timeouts()
         self._engine = create_async_engine(
@@ -203,9 +203,8 @@ class Database:
 
     @asynccontextmanager
     async def settled(self) -> AsyncIterator[AsyncConnection]:
-        """A transaction that sees the final result of all earlier calls of `commit`, even of those
-        that failed. Later calls wait until it ends.
-        """
+        """Open a transaction that sees the final result of every earlier `commit` call, even a
+        failed one. Later `commit` calls wait until the transaction ends."""
         async with self._pipe.paused(), self.writing() as connection:
             await connection.execute(select(func.pg_advisory_xact_lock(*self.lock.commit_key)))
             yield connection

@@ -67,7 +67,7 @@ class Layout:
         return cls(option, text, settings, tuple(only), sheet, dates, mark, stamps)
 
     def remedy(self, *settings: str) -> str:
-        """The end of an error message that asks for one of these settings."""
+        """Return advice to add one of these settings, for the end of an error message."""
         return f"add {' or '.join(map(shlex.quote, settings))} to {self.option}"
 
 

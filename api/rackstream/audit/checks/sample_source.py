@@ -63,7 +63,7 @@ FaultFinder = Callable[[bytes], Awaitable[str]]
 class SampleSource:
     """Reads from `folder`, `archive` and `reporters`, and saves valid downloads in the folder.
 
-    If all reporters have only invalid data, it is returned, so that the audit can show the fault.
+    If no reporter has valid data, returns the invalid data, so that the audit can show the fault.
     """
 
     def __init__(

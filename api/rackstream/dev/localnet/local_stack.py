@@ -285,7 +285,7 @@ class _Run:
         return cluster_setup.opened_of(deployment, gpus, cluster, saved.first_epoch)
 
     async def _add_market(self, actors: Actors, saved: SavedRun) -> None:
-        """Add the market's contracts that the version of an earlier run did not deploy."""
+        """Deploy the market contracts that are missing from a run saved by an older version."""
         deployment = actors.platform.deployment
         if missing := sorted(name for name in deployments.MARKET if not deployment.find(name)):
             self._say(f"adding contracts: {', '.join(missing)}")
@@ -437,7 +437,8 @@ def _anchor(now: int) -> int:
 
 
 def _saved(options: Options) -> SavedRun | None:
-    """Check the ports, and return the run to continue. Without one, empty the workspace."""
+    """Check the ports, and return the saved run to resume. If there is none, clear the
+    workspace."""
     workspace = options.workspace
     saved = None if options.is_fresh else saved_run.load(workspace)
     if saved is not None and not options.is_continuable:

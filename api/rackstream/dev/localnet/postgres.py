@@ -14,9 +14,9 @@ class ExternalPostgres:
     """Temporary databases on an existing server. Their names start with `prefix`."""
 
     def __init__(self, url: str, prefix: str) -> None:
-        """`url` is the URL of any database on the server, for a user that can create databases.
+        """Check the connection. Raises ProcessFailure if the server does not answer.
 
-        Raises ProcessFailure if the server does not answer.
+        `url` can name any database on the server. Its user must be allowed to create databases.
         """
         self._server = make_url(url).set(drivername="postgresql")
         self._prefix = prefix

@@ -45,7 +45,7 @@ TEST_DAYS: Final = 7
 
 
 class NumberRefused(InvalidInput):
-    """A scenario's number makes no sense, or the contracts would refuse it."""
+    """A value in a scenario is implausible, or outside the range that the contracts accept."""
 
     def __init__(self, field: str, value: str, minimum: str, maximum: str) -> None:
         super().__init__(
@@ -152,7 +152,7 @@ class LifePlan:
     refused_sale_month: int | None = None
 
     def __post_init__(self) -> None:
-        """Refuse what the contracts would refuse later, and what would take hours to run."""
+        """Reject values that the contracts would refuse later, or that would take hours to run."""
         if len(self.name) > MAX_NAME:
             raise Oversized("characters in the name", len(self.name), MAX_NAME)
         _within("months", self.months, 1, MAX_MONTHS)
@@ -320,7 +320,7 @@ def _typed(value: int, unit: int) -> str:
 
 
 def split_evenly(total: int, weights: Sequence[int]) -> list[int]:
-    """Whole parts of `total` in proportion to the weights; the last one takes the rest."""
+    """Split `total` into integers in proportion to `weights`. The last part gets the remainder."""
     parts = [total * weight // sum(weights) for weight in weights]
     parts[-1] += total - sum(parts)
     return parts

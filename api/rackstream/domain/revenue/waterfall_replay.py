@@ -212,7 +212,7 @@ class WaterfallReplay:
         raise Incoherent(f"no specification applies to epoch {epoch}", value=epoch)
 
     def _lapsed(self, at: int) -> Epoch:
-        """The last epoch whose energy can no longer be reported at `at`."""
+        """Return the newest epoch whose deadline for reporting energy has passed by `at`."""
         return Epoch((at - GRACE_SECONDS) // EPOCH_SECONDS - 1)
 
     def _resolved(self, at: int) -> Epoch:
@@ -249,7 +249,8 @@ class WaterfallReplay:
         return cost
 
     def _reserve_share(self, amount_usd6: int) -> tuple[int, int]:
-        """The reserve's part of an amount, and the remainder to carry, in 1/10,000."""
+        """Return the reserve's part of an amount, and the rounding remainder in 1/10,000 of a
+        unit."""
         terms = self._reserve_terms or self.terms_at(self.first_epoch)
         share, remainder = divmod(
             amount_usd6 * terms.reserve_share_bps + self._reserve_remainder, BPS

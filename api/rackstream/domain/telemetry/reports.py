@@ -126,7 +126,7 @@ class Report:
 
     @property
     def root(self) -> Digest:
-        """Commits to each cluster's figures and samples; identifies the report on chain."""
+        """Return the Merkle root of the clusters' figures and samples: the report's id on chain."""
         return self._tree.root
 
     @property

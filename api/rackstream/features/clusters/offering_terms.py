@@ -270,7 +270,8 @@ def parse(
     folder: Path,
     problems: Problems,
 ) -> OfferingPlan | None:
-    """Read both sections; None if there are problems. `spec` has the fields that are valid."""
+    """Parse the sections `offering` and `loans`; None if there are problems. `spec` has the valid
+    fields of the cluster's specification."""
     hardware_usd6, sale, charter = spec.get("pricePaidUsd6"), None, None
     if (given := _table("offering", offering, _KEYS, problems)) is not None:
         sale = _sale(given, hardware_usd6, authorised_shares, folder, problems)

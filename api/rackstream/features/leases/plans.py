@@ -244,7 +244,8 @@ async def plan_refund_payout(platform: Platform, sender: Address) -> Plan:
 
 
 def _default_start(posted: PostedLeaseOffer, hours: int, now: int) -> Epoch:
-    """Return the next hour, or the hour after if time to send is short and the offer allows it."""
+    """Return the earliest start that leaves SENDING_SECONDS to send the transaction. If the lease
+    would then outlast the offer, return the earliest start without that margin."""
     later = posted.first_epoch(now + SENDING_SECONDS)
     return later if later + hours <= posted.offer.until_epoch else posted.first_epoch(now)
 

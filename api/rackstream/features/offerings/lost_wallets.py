@@ -15,7 +15,7 @@ from rackstream.types import Address
 
 
 def refunds_lost_wallets(platform: Platform) -> bool:
-    """Whether this Offering refunds lost wallets. The oldest records name no release."""
+    """Whether the Offering's release refunds lost wallets. A record without a release is old."""
     record = platform.deployment.find(Offering.ABI)
     return record is not None and record.release in (None, "0.2.0", "0.3.0")
 

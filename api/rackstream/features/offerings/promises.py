@@ -226,7 +226,7 @@ class Figures:
 
 
 def promises_of(release: str | None, figures: Figures) -> Promises:
-    """The promises of a Vehicle's `release`, which is None if its code matches no release."""
+    """List the promises and risks of a Vehicle's `release`. None stands for unknown code."""
     if release is None:
         return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
     terms = []

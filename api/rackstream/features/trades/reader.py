@@ -238,9 +238,8 @@ class ShareOfferReader:
         return terms.quote_usd6(smallest) <= _MAX_SMALLEST_USD6 and not 0 < limit < smallest
 
     async def covered(self, offers: Sequence[PostedShareOffer], block: At) -> list[CoveredOffer]:
-        """Open offers by cluster: sales, then purchases. The best price comes first, and offers
-        that are not covered come last.
-        """
+        """Compute how much of each offer its maker can cover. Sort by cluster: sales, then
+        purchases. The best price comes first, and offers that are not covered come last."""
         # Each maker's funds are read once, however many offers it has.
         sides = {_side(offer.terms): offer.terms for offer in offers}
         found = await map_concurrently(

@@ -31,7 +31,7 @@ class IncomingLink(Link):
         self._closed: asyncio.Future[None] = self._loop.create_future()
 
     async def run(self) -> None:
-        """Return when the link is closed and its requests have ended."""
+        """Keep the link alive until it closes, then wait for its requests to end."""
         self.keep_alive()
         try:
             await asyncio.shield(self._closed)
@@ -43,7 +43,7 @@ class IncomingLink(Link):
                 task.cancel()
 
     def shutdown(self) -> None:
-        """Let the other process close the link when its requests are answered."""
+        """Ask the other process to close the link once its requests are answered."""
         self.send(Kind.STOPPING)
 
     def connection_lost(self, exc: Exception | None) -> None:

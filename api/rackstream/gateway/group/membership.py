@@ -36,7 +36,8 @@ _log = structlog.get_logger(__name__)
 STEP_SECONDS: Final = 0.5
 
 ABSENT_SECONDS: Final = 3.0
-"""A running process takes its lock again within this time after a restart of the database."""
+"""A process that is absent for this long is evicted. After a database restart, a running process
+reacquires its lock within this time."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)

@@ -119,8 +119,8 @@ class _Choice:
         return calls * TOOL_CALL_TOKENS + self.has_reasoning * _REASONING_TOKENS + end
 
     def so_far(self) -> int:
-        """Count the tokens quickly: a close estimate with a tokenizer, otherwise a low one. Each
-        piece has at least one token."""
+        """Estimate the tokens so far, quickly. The estimate is close with a tokenizer, and low
+        without. Each streamed piece has at least one token."""
         if self.count is not None:
             return self.counted
         return max(self.pieces, self.chars // _CHARS_PER_TOKEN)

@@ -371,9 +371,8 @@ def _refusal(status: int, body: bytes) -> UpstreamAnswered | _Refused:
 
 @asynccontextmanager
 async def _while_active(upstream: Upstream, seconds: float) -> AsyncIterator[None]:
-    """Raise TimeoutError once the server has sent no output to anybody for `seconds`. A request may
-    wait in the server's own queue for longer.
-    """
+    """Raise TimeoutError once the server has sent no output for any request for `seconds`. While
+    the server answers others, a request may wait longer in the server's queue."""
     clock = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 

@@ -158,7 +158,7 @@ class Metrics(SendingMetrics):
         self._cost.labels(purpose).observe(wei)
 
     def ages(self, seconds: Mapping[int, int]) -> None:
-        """Set the ages by cluster, and remove clusters that are no longer measured."""
+        """Set each cluster's report age, and remove clusters that are no longer measured."""
         _replace(self._age, seconds)
 
     def waiting(

@@ -24,7 +24,7 @@ class GasCost:
     """The cost of transactions at the last known prices. `refresh` reads the prices."""
 
     def __init__(self, client: ChainClient, coin_usd: int) -> None:
-        """`coin_usd` is the price of the chain's coin in dollars; 0 if gas is free."""
+        """Set `coin_usd`, the dollar price of the chain's coin. 0 means that gas is free."""
         self._client = client
         self._coin_usd = coin_usd
         self._wei_per_gas = 0
@@ -37,8 +37,7 @@ class GasCost:
             self._wei_per_example = await self._client.l1_fee(EXAMPLE)
 
     def usd6(self, gas: int, data_bytes: int) -> int:
-        """The cost in 10⁻⁶ dollars, rounded up. `data_bytes` of a signed transaction are paid for
-        on chains of the OP stack.
-        """
+        """Return a transaction's cost in 10⁻⁶ dollars, rounded up. `data_bytes` is the size of the
+        signed transaction, for which OP-stack chains also charge."""
         wei_by_example = gas * self._wei_per_gas * len(EXAMPLE) + data_bytes * self._wei_per_example
         return -(-wei_by_example * self._coin_usd * _USD6 // (_WEI * len(EXAMPLE)))

@@ -302,5 +302,5 @@ class BatchStore:
 
 
 def packed_row(packed: bytes | None, body: bytes, received_at_ms: int) -> bytes:
-    """The batch in a row. Earlier releases stored its JSON, compressed, as `body`."""
+    """Return a row's batch in packed form. Earlier releases stored compressed JSON in `body`."""
     return packed or pack_batch(parse_batch(zlib.decompress(body)), received_at_ms)

@@ -112,7 +112,7 @@ def upgrade() -> None:
 
 
 def downgrade() -> None:
-    """Fails if there are packed batches, which earlier releases cannot read."""
+    """Undo the migration. Fails if there are packed batches, which earlier releases cannot read."""
     op.alter_column("batches", "body", nullable=False)
     if op.get_bind().scalar(sa.text("select exists (select from blocks)")):
         raise RuntimeError("earlier releases cannot read the batches in table blocks")
