@@ -59,9 +59,9 @@ def share_authorities() -> None:
 
 
 def exempt_loopback() -> None:
-    """Let this process and those that it starts call services on this machine directly.
+    """Add the loopback hosts to `no_proxy`, for this process and its children.
 
-    No proxy can reach them, but libraries only know that if `no_proxy` lists them.
+    A proxy cannot reach this machine's services, but libraries bypass it only for listed hosts.
     """
     if not getproxies_environment():
         return

@@ -137,7 +137,7 @@ class Sampler:
 
         Raises:
             SourceUnavailable: No GPU can be read. Samples collected earlier are still stored.
-            ClockSetBack: The clock is long before the last sample. The same applies.
+            ClockSetBack: The clock is far behind the last sample. Earlier samples are still stored.
             ChainUnavailable: The chain's clock cannot be read.
             OutboxUnavailable: The disk cannot be written; the samples stay in memory.
         """
@@ -224,7 +224,7 @@ class Sampler:
         )
 
     def _portions(self, through_ms: int) -> Iterator[tuple[list[Sample], int]]:
-        """The pending samples in portions of one batch, each with its `throughMs`."""
+        """Split the pending samples into batches, and yield each with its `throughMs`."""
         pending = self._pending.copy()
         start = 0
         while start < len(pending):

@@ -75,12 +75,10 @@ class UnregisteredGpus:
         self.left_out: frozenset[GpuId] = frozenset()
 
     async def leave_out(self, gpu: GpuId, delivery: Delivery) -> bool:
-        """Replace a batch that was refused because of `gpu`, and all later ones.
+        """Re-sign a batch refused because of `gpu`, and all later ones, without its samples.
 
-        Returns whether the batch is replaced. It is not if most reporters list the GPU for this
-        agent, or do not answer.
-
-        Raises OutboxUnavailable; then nothing is replaced.
+        Returns whether the batches were replaced. They are kept if most reporters list the GPU for
+        this agent, or do not answer. Raises OutboxUnavailable; then nothing is replaced.
         """
         samples = parse_batch(delivery.body).batch.samples
         epochs = {epoch_at_ms(sample.at_ms) for sample in samples if sample.gpu == gpu}

@@ -71,7 +71,7 @@ class Plan:
     """Set if the account has already done this action, so that the steps would repeat it."""
 
     later: Sequence[str] = ()
-    """Describes steps that depend on the results of these. The planner is then called again."""
+    """Descriptions of steps that need the results of `steps`. Another planner call builds them."""
 
     is_independent: bool = False
     """Whether the other steps are still sent after one has failed."""

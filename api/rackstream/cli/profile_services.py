@@ -17,8 +17,8 @@ from rackstream.kit.cli.connection import choose_connection, record_folder
 
 
 def apply_profile(service: str, arguments: list[str]) -> tuple[list[str], dict[str, bytes]]:
-    """Set the service's environment variables from `--profile`, or from the current profile if they
-    specify no chain. Return the service's arguments and the keywords for its `main`."""
+    """Set the service's environment variables from `--profile`. Without it, use the current profile
+    unless the variables name a chain. Return the arguments and keywords for `main`."""
     parser = ArgumentParser(prog=f"rackstream {service}", add_help=False, allow_abbrev=False)
     parser.add_argument("--profile")
     if service == "statement":

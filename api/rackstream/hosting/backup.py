@@ -65,7 +65,7 @@ _PART_BYTES: Final = 2**20
 
 
 def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
-    """Write a backup while the services run. An interrupted one leaves no file."""
+    """Write a backup while the services run. An interrupted backup leaves no file."""
     folder = config.path.parent
     if not (password := folder / PASSWORD_FILE).exists():
         write_private(password, secrets.token_urlsafe(32) + "\n")

@@ -69,7 +69,7 @@ class Service(Protocol):
         """Whether it is running."""
 
     def stop(self) -> None:
-        """Stop it and wait for its end; no effect if it is not running."""
+        """Stop the service and wait until it exits. Do nothing if it is not running."""
 
     @property
     def pid(self) -> int | None:
@@ -191,7 +191,8 @@ class Program:
                 ) from None
 
     def wait_until_ready(self) -> None:
-        """Raise ProcessFailure with the end of the log if it dies or takes too long."""
+        """Wait until ready. If the program dies or times out, raise ProcessFailure with its log
+        tail."""
         deadline = time.monotonic() + self.ready_seconds
         while not self.is_ready():
             if not self.is_alive():

@@ -367,7 +367,7 @@ async def _has_manifest(peer: Peer, cluster_id: int, root: Digest) -> bool | Non
 
 
 async def _rules(setup: Setup, http: httpx.AsyncClient, epoch: Epoch) -> AsyncIterator[Finding]:
-    """The versions of the rules that this reporter and its peers use."""
+    """Report this reporter's schedule of rule versions, and compare it with each peer's."""
     schedule = setup.schedule
     in_force = f"version {schedule.version_at(epoch)} of the rules is in force"
     switch_over = schedule.next_switch_over(epoch)

@@ -77,7 +77,7 @@ def self_made_llm_trace(requests: int = 600, seconds: int = 300) -> LlmTrace:
 
 
 def _arrivals(chance: Random, requests: int, span_us: int) -> Iterator[int]:
-    """Half of the requests are uniformly distributed, the others follow a few bursts within 1 s."""
+    """Yield arrival times in µs: half uniformly distributed, half in bursts that last 1 s."""
     bursts = [chance.randrange(span_us) for _ in range(max(requests // 40, 1))]
     for number in range(requests):
         if number % 2:

@@ -55,8 +55,7 @@ class RecomputedShard:
     faults: Sequence[tuple[Digest, str]]
 
     def fault(self, root: Digest) -> str:
-        """Return the reason why the batches are not the valid ones behind `root`; empty if they
-        are."""
+        """Describe the first invalid batch, or a mismatch with `root`; empty if all is correct."""
         if self.faults:
             return self.faults[0][1]
         return "" if self.root == root else f"the samples have the root {to_hex(self.root)}"

@@ -33,10 +33,10 @@ class DeployedReleases:
     allows_unreleased: bool = False
 
     def for_new(self) -> Release:
-        """The release of new contracts.
+        """Choose the release from which new contracts are deployed.
 
-        Later versions cannot verify unreleased contracts. So a chain that is not local gets the
-        newest finished release, unless it was deployed with unreleased ones on purpose.
+        Later package versions cannot verify unreleased contracts. So a non-local chain gets the
+        newest finished release, unless unreleased contracts are allowed or already deployed there.
         """
         deployment, current = self.deployment, self.current()
         recorded = {entry.release for entry in deployment.contracts.values()}

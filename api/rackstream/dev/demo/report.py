@@ -260,7 +260,7 @@ def paid_usd6(result: DemoResult) -> dict[str, int]:
 
 
 def earned_usd6(result: DemoResult) -> dict[str, int]:
-    """The same payments by recipient. The parts add up to `paid_usd6`."""
+    """Break down the customers' payments by recipient. The parts add up to `paid_usd6`."""
     state, income = result.end.waterfall, result.end.sales.income
     return {
         "operator": state.operator_earned,

@@ -33,7 +33,7 @@ _CENT_USD6 = 10_000
 
 
 def lender_funds_usd6(share_price_usd6: int) -> int:
-    """The most that the lender lends on the collateral: half its price in the offering."""
+    """Return the lender's maximum loan: half of the pledged shares' offering price."""
     return PLEDGED_SHARES * _limit_down(share_price_usd6)
 
 

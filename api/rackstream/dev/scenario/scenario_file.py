@@ -99,7 +99,7 @@ class _Table:
         return text_in(self._fields, field, name).strip()
 
     def number(self, field: str, unit: int, default: object = None) -> int:
-        """A number with as many decimals as `unit` has zeros, as a whole number of 1/unit."""
+        """Read a decimal field, multiplied by `unit`. The result must be an exact integer."""
         return self._scaled(*self._take(field, default), unit)
 
     def numbers(self, field: str, unit: int) -> tuple[int, ...]:

@@ -264,10 +264,10 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """Divides a voucher's money among several works, filled in this order.
+    """Divides a voucher's money among works (cluster and model), paying `parts` in order.
 
     Attributes:
-        collected_usd6: The amount already collected from the channel, from which the parts count.
+        collected_usd6: The amount already collected from the channel. The parts come on top of it.
         parts: 1 to MAX_PARTS pairs of a position in the batch's list of works and 10⁻⁶ dollars.
     """
 

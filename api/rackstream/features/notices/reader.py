@@ -46,7 +46,7 @@ _PARALLEL: Final = 16
 
 
 class NoticeReader:
-    """Reads each cluster once for a block. Pages share its readers.
+    """Reads each cluster's notices once per block. Pages reuse the readers in its attributes.
 
     Its methods raise UnknownCluster, Unavailable or ChainError.
     """

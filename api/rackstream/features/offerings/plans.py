@@ -153,8 +153,8 @@ async def refund(
 async def refund_all(
     platform: Platform, sender: Address, cluster_id: int, pay_lost_wallet: bool = False
 ) -> Plan:
-    """Pay back every investor to whom money is due. A frozen one does not stop the others. A lost
-    wallet that the contract would pay is frozen instead."""
+    """Plan all due refunds. A frozen investor's failed refund does not stop the others. If a refund
+    would go to a lost wallet, freeze that wallet instead, unless `pay_lost_wallet`."""
     offering = await _known(platform, cluster_id)
 
     async def step_for(investor: Address) -> Step | None:

@@ -66,7 +66,7 @@ class PaidRequest:
 
     @property
     def is_moving(self) -> bool:
-        """Whether the next steps are only seconds or minutes away, if the services run."""
+        """Whether the payment will move on within minutes, provided that the services run."""
         has_stream = self.total([Place.STREAMING]) and not self.total([Place.HOLDER])
         return bool(has_stream or self.total([*RECIPIENTS["underway"], Place.WAITING]))
 

@@ -160,7 +160,7 @@ def missing_contracts(platform: Platform) -> list[str]:
 
 
 def creation(platform: Platform, name: str, deployer: Address, treasury: Address) -> Step:
-    """The step that deploys and records one contract, once those that it needs are recorded."""
+    """Build the step that deploys and records a contract. Its dependencies must be recorded."""
     deployment = platform.deployment
     sources = {
         "deployer": deployer,

@@ -7,7 +7,7 @@
 | release the shares | the loan is repaid, and they were not released since |
 | pay a lender | the stablecoin refused it before, and accepts it now |
 
-Strangers can make any number of loans, so all these tasks leave half of the budget to the others.
+Anybody can create many loans, so these tasks leave half of the keeper's gas budget to other tasks.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Decides which process serves which partitions, so that all have about the same work.
+"""Assigns partitions to processes, so that all processes have about the same load.
 
-A partition weighs as much as its recent requests. With few requests, all weigh the same. A process
-above the mean releases partitions, and each free partition goes to the process with the least.
+A partition's load is its recent request count; with few requests, all count equally. A process
+above the mean load releases partitions. Each free partition goes to the least loaded process.
 """
 
 from __future__ import annotations

@@ -39,8 +39,8 @@ def note(kind: str) -> str:
 
 
 def text_of(content: object, place: str, *, is_question: bool = False) -> str:
-    """Extract the text of a string or a list of parts. Images and files have no price, so a note
-    replaces them. In the newest question they raise Malformed, as the answer depends on them."""
+    """Extract the text of a string or list of parts. A note replaces images and files, which have
+    no price. With `is_question`, raise Malformed instead, because the answer needs them."""
     if isinstance(content, str):
         return content
     if not isinstance(content, list) or not all(isinstance(part, dict) for part in content):

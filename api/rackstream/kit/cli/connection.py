@@ -65,7 +65,7 @@ class Connection:
     def options_for(
         rpc_url: str | None, deployments: str | None, profile: str | None = None
     ) -> list[str]:
-        """Return the flags for `options`, with a placeholder for any URL that may hold a key."""
+        """Build the flags for `Connection.options`, masking any URL that may contain a secret."""
         given = {"--rpc-url": rpc_url, "--deployments": deployments, "--profile": profile}
         return [word for flag, value in given.items() if value for word in (flag, _public(value))]
 

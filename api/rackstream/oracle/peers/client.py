@@ -239,7 +239,7 @@ def _shard_path(cluster_id: ClusterId, epoch: Epoch, shard: int) -> str:
 
 
 def _lines(answer: bytes) -> list[bytes]:
-    """Split a response into lines, up to the most that an honest peer sends."""
+    """Split a response into at most _MAX_LINES lines. An honest peer never sends more."""
     return answer.split(b"\n", _MAX_LINES)[:-1]
 
 

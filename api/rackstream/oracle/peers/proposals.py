@@ -145,7 +145,7 @@ def parse_proposal(body: bytes) -> SignedProposal:
 
 
 def restore(reporter_set_id: int, epoch: Epoch, round_: int, content: bytes) -> Proposal:
-    """The proposal from its stored `content`, or from a peer's. Raises InvalidInput."""
+    """Rebuild a proposal from `content`, stored here or sent by a peer. Raises InvalidInput."""
     return Proposal(reporter_set_id, epoch, round_, _clusters(parse_json(content, "clusters")))
 
 

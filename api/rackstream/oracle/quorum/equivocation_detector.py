@@ -47,7 +47,7 @@ _PEERS_SECONDS: Final = 30.0
 _PAUSE_SECONDS: Final = 5.0
 
 MAX_REPORTS_PER_ROUND: Final = 4
-"""Reports stored for each signer and round; two are a proof."""
+"""The maximum number of reports stored per signer and round. Two prove equivocation."""
 
 MAX_REPORTS_PER_EPOCH: Final = 256
 """Reports stored for each signer and epoch. An honest reporter signs one per round, so this is

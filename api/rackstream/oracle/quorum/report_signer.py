@@ -49,9 +49,9 @@ class ReportSigner:
         """Stop signing for the hours before `forgotten_at`, because the database may have lost
         signatures for them.
 
-        The other reporters get an hour to post those reports, or two rounds if they need this
-        reporter for a quorum. By then any report that it has already sent is mined. It then signs
-        again, but only in later rounds, for which it cannot have signed before.
+        The pause lasts an hour, so that the others can post those reports, or two rounds if a
+        quorum needs this reporter. By then, any report already sent is mined. Signing resumes only
+        in later rounds, for which this reporter cannot have signed before.
         """
         is_needed = quorum(reporters) >= reporters
         self._forgotten_at = forgotten_at

@@ -48,7 +48,7 @@ def documents(media_type: str, *statuses: int) -> dict[int | str, dict[str, Any]
 def request_body(
     schema: Mapping[str, Any], media_type: str = "application/json", example: object = None
 ) -> dict[str, Any]:
-    """Document the body of an endpoint that reads it itself, for `openapi_extra`."""
+    """Build the `openapi_extra` that documents a request body which the endpoint parses itself."""
     content = {"schema": schema} if example is None else {"schema": schema, "example": example}
     return {"requestBody": {"required": True, "content": {media_type: content}}}
 

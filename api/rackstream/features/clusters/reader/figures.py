@@ -105,8 +105,8 @@ class IncomeSplit:
 
     @property
     def rounded(self) -> Mapping[str, int]:
-        """The parts in whole cents, which add up to the total rounded down. Totals below a dollar
-        are not rounded. The holders' part is rounded down, as it is on all pages."""
+        """Round the parts to cents, so that they add up to the rounded-down total. The holders'
+        part is rounded down, as on all pages. If the total is below a dollar, round nothing."""
         if self.total < UNIT:
             return self.parts
         cents = add_up_in_cents([*self.parts.values()][::-1])

@@ -1,7 +1,7 @@
-"""Turns the rows of a table into lines.
+"""Turns the rows of a table into the lines of an income statement.
 
-1. `entries.py` says what each row is. Totals that have a date are known by their sum.
-2. A row of income brings what the customer has paid, less tax, fees and refunds.
+1. `entries.py` classifies each row. A dated total row is recognised by its sum.
+2. An income row counts as the amount that the customer has paid, less tax, fees and refunds.
 3. A row that takes money back is deducted from the line that it names, and from no other.
 """
 
@@ -222,7 +222,8 @@ class TableReader:
                 raise undecided("status", status, entry.row, "is unknown, and no row is paid")
 
     def _require_unit(self, income: Sequence[Entry]) -> None:
-        """Refuse amounts that may be cents: every row has an integer, a Unix time and "usd"."""
+        """Refuse possible cents: every row has an integer amount, a Unix time and currency
+        "usd"."""
         place = self._rows.place("amount")
         if (
             self._divisor == 1

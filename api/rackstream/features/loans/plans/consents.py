@@ -49,7 +49,7 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
 async def object_to(
     platform: Platform, sender: Address, cluster_id: int, call: VehicleCall
 ) -> Plan:
-    """Object to a call, for every office that the sender holds. This withdraws its consent."""
+    """Plan to object to a call for all of the sender's offices, withdrawing their consents."""
     vehicle = await vehicle_of(platform, cluster_id)
     text = f"Object to call {short_id(call.id)}."
     return Plan.of(

@@ -111,7 +111,7 @@ class Tools:
 
 
 def function_name(call: Mapping[str, Any], place: str) -> str:
-    """The function that stands for the tool with this `name` and optional `namespace`."""
+    """Return the function name for a tool: `namespace__name`, or `name` without a namespace."""
     name, namespace = string_of(call, "name", place), call.get("namespace")
     return f"{str(namespace).removesuffix('__')}__{name}" if namespace else name
 
