@@ -10,5 +10,5 @@ import httpx
 
 @cache
 def tls_context() -> ssl.SSLContext:
-    """A shared context for `verify`. A new one reads all root certificates, in 40 ms or more."""
+    """Return a shared TLS context for httpx. Loading the root certificates takes 40 ms or more."""
     return httpx.create_ssl_context()

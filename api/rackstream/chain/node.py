@@ -125,8 +125,8 @@ class Node:
         return newest
 
     async def mines_on_demand(self) -> bool:
-        """Whether it is a development node that makes blocks only for transactions. It is asked
-        once. Raises ChainRateLimited or ChainTimeout."""
+        """Whether this is a development node that mines only for transactions. The answer is
+        cached. Raises ChainRateLimited or ChainTimeout."""
         if self._is_on_demand is None:
             try:
                 self._is_on_demand = await self.request("hardhat_getAutomine", [], bool)
@@ -250,7 +250,7 @@ def _is_rate_limit(method: str, code: int, message: str) -> bool:
 
 
 def is_behind(message: str) -> bool:
-    """Whether the node does not have a block yet that others have."""
+    """Whether an error message says that the node does not have the requested block yet."""
     return _BEHIND.search(message) is not None
 
 

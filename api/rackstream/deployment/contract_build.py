@@ -48,7 +48,7 @@ def is_checkout() -> bool:
 
 
 def compile_contracts() -> Any:
-    """Ape's contracts by name, with the mocks, from the compiler. Only in a checkout."""
+    """Compile with ape, and return all contracts and mocks by name. Needs a checkout."""
     ensure_compiled()
     from ape import project
 

@@ -115,7 +115,7 @@ async def _serve(
     started: float,
     claim: Claim | None,
 ) -> Response:
-    """Serve the request, and release the claim when the answer ends."""
+    """Take payment and serve the request. Release its idempotency claim when the answer ends."""
     choices = gateway.serving.choices(inference_request, regions_of(request.headers))
     inference_request = await gateway.serving.count_input(inference_request, choices)
     costs = gateway.serving.costs(inference_request, choices)

@@ -44,7 +44,7 @@ def require_test_network(chain_id: int) -> None:
 
 
 async def deploy(run: Run, config: Config, prices: list[str]) -> None:
-    """Deploy the missing contracts. The user confirms once, also for later steps and `prices`."""
+    """Deploy the missing contracts. One confirmation also covers the later steps and `prices`."""
     platform = run.platform
     if config.stablecoin is None or config.listed is not None:
         require_test_network(platform.chain_id)

@@ -103,7 +103,7 @@ def _action(verb: Verb, values: dict[str, Any]) -> Action:
 
 
 async def find_cluster(platform: Platform, name: object) -> int:
-    """The id of the cluster with this id or symbol. Raises unless exactly one has the symbol."""
+    """Resolve an id or share symbol to a cluster id. Raises for an unknown or ambiguous symbol."""
     if isinstance(name, bool) or not isinstance(name, str | SupportsIndex):
         raise Malformed("cluster", name, "an id or a symbol")
     if not isinstance(name, str) or name.isdecimal():

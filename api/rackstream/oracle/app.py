@@ -42,7 +42,7 @@ _TAGS: Final[list[Mapping[str, str]]] = [
 
 
 def create_app(reporter: Reporter, on_failure: Callable[[BaseException], None]) -> FastAPI:
-    """The application; it runs `reporter` while it is up.
+    """Create the app, which runs `reporter` until shutdown.
 
     `on_failure` is called if the reporter stops with an error: the process should then exit.
     """

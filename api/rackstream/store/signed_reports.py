@@ -63,7 +63,6 @@ class SignedReportStore:
         return [_signed(row) for row in rows]
 
     async def count(self, reporter_set_id: int, epoch: Epoch, signer: Address) -> int:
-        """The number of stored reports for an epoch that `signer` signed."""
         (row,) = await self._database.rows(
             _COUNT, set_id=reporter_set_id, epoch=epoch, signer=address_bytes(signer)
         )

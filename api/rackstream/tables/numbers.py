@@ -61,7 +61,7 @@ def has_no_reading(text: str) -> bool:
 
 
 def is_placeholder(text: str) -> bool:
-    """Whether a cell for a name is empty or says that it has none. A name may begin with "#"."""
+    """Whether a name cell is empty or a placeholder like "n/a". Real names may start with "#"."""
     return text.strip("+- []#").casefold() in _NO_READING or bool(_MESSAGE.fullmatch(text.strip()))
 
 
@@ -81,7 +81,7 @@ def plain_number(text: str) -> Decimal | None:
 
 
 def ambiguous_mark(text: str) -> str | None:
-    """The mark in a number such as 1,234 or 1.234, which could be decimal or thousands."""
+    """Return the separator of a number like "1,234", if it could mark decimals or thousands."""
     found = _AMBIGUOUS.fullmatch(text.strip())
     return None if found is None else found[1]
 

@@ -65,7 +65,7 @@ class GpuRow:
 
 @dataclass(frozen=True)
 class GpuMap:
-    """Each hour's GPU times by UUID, oldest hour first. The last ends at Unix second `until`."""
+    """Each hour's GPU times by UUID, oldest first. The last hour ends at Unix second `until`."""
 
     hours: Sequence[Mapping[str, GpuTime]]
     until: int

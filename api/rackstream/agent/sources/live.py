@@ -1,8 +1,8 @@
 """Samples live GPUs: reads a meter every few seconds, and creates one sample per interval.
 
-A reading of the utilisation covers a second or less, so a sample has the average of all readings in
-its interval. A GPU that cannot be read when its sample is due gets it with its next reading. Until
-then it has none, which counts as downtime. Missing values are never estimated.
+A utilisation reading covers a second or less, so a sample averages all readings in its interval. If
+a GPU cannot be read when a sample is due, that sample is created at the next reading. Until then
+the sample is missing, which counts as downtime. Missing values are never estimated.
 """
 
 from __future__ import annotations

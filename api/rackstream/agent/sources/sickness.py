@@ -160,7 +160,7 @@ class SicknessWatch:
         return reduce(xids.graver_xid, (_code_of(shown_xid, vitals), memory.held_xid, *present))
 
     def _with_error(self, xid: int, vitals: Vitals, energy_mj: int | None) -> _Memory:
-        """Update the memory with a reading's error. A falling energy counter means a reset."""
+        """Return the fault history plus this error. A falling energy counter means a GPU reset."""
         memory = replace(self._memory, shown_xid=xid)
         if energy_mj is not None:
             before_mj, self._energy_mj = self._energy_mj, energy_mj
@@ -194,7 +194,7 @@ class SicknessWatch:
         self._stored = self._memory
 
     def _store(self) -> None:
-        """Write a changed memory. After a failure, the next reading tries again."""
+        """Save the fault history if it changed. A failed write is retried at the next reading."""
         if self._file is None or self._memory == (self._stored or _Memory()):
             return
         with suppress(OSError):

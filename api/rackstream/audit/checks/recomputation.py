@@ -112,7 +112,7 @@ def fault_of_batch(batch_id: Digest, domain: Eip712Domain, body: bytes) -> str:
 
 
 def _signed(batch_id: Digest, domain: Eip712Domain, body: bytes) -> SampleBatch:
-    """The batch if it has this id and its agent signed it."""
+    """Parse a batch, and verify its id and its agent's signature. Raises if either is wrong."""
     signed = parse_batch(body)
     found = signed.verify(domain)
     if found != batch_id:

@@ -141,7 +141,7 @@ def _days_of(payment: Payment, first: Epoch) -> range:
 
 
 def check_income(days: Sequence[Day], age_days: int, yardstick: Yardstick | None) -> IncomeCheck:
-    """Check the result of `income_days`. Without a yardstick, compare with the month before. That
+    """Compare the income in `days` with `yardstick`, or else with the month before. That fallback
     can reveal a fall in income, but the earlier month may itself have been too low."""
     earlier, days = days[: -LATE_DAYS - MONTH_DAYS - 1], days[-LATE_DAYS - MONTH_DAYS - 1 :]
     yardstick = yardstick or _own_yardstick(earlier)

@@ -94,7 +94,7 @@ class Equivocation:
 def equivocation(
     reporter: Address, first: SignedReport, second: SignedReport
 ) -> Equivocation | None:
-    """The proof from two reports that `reporter` signed; None if signing both is allowed."""
+    """Build an equivocation proof from two reports of `reporter`; None if they do not conflict."""
     if first == second or (first.root, first.figures) == (second.root, second.figures):
         return None
     rounds = {(report.reporter_set_id, report.epoch, report.round) for report in (first, second)}

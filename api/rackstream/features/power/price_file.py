@@ -27,7 +27,7 @@ MAX_PRICES: Final = 120_000
 """The maximum number of prices: more than a year of five-minute intervals."""
 
 MAX_DOLLARS_A_KWH: Final = 25
-"""Above every wholesale price cap. It rules out reading 8,512 ct/kWh as 8512 instead of 8.512."""
+"""A limit above all wholesale price caps. It shows that "8,512" ct/kWh means 8.512, not 8512."""
 
 _DISPATCH_SECONDS: Final = 300
 """Markets dispatch every five minutes. NYISO also publishes prices between those times."""
@@ -191,7 +191,7 @@ class _Prices:
                 )
 
     def _cells(self, rows: Rows) -> tuple[list[TimeCells], list[tuple[int, str]], list[str]]:
-        """The times, the prices with their rows, and the different units and currencies."""
+        """Collect the rows' times, their prices with row numbers, and the units and currencies."""
         times, prices, units = [], [], set[str]()
         for row, cells in rows:
             time, text, date, interval, repeated, zone, *stated = map(plain_text, cells)

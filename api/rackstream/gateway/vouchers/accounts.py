@@ -224,8 +224,8 @@ class Accounts:
         self._last_read_at = asyncio.get_running_loop().time()
 
     async def _follow_until(self, block: Block) -> None:
-        """Refresh the payers affected by events up to `block`. The last blocks are read again each
-        time, because a lagging node may have omitted events. Vanished events count too."""
+        """Refresh the payers whose events appeared or vanished, up to `block`. Recent blocks are
+        reread each time, because a lagging node may have omitted events."""
         anchor, lag = self._anchor, await self.client.lag_blocks()
         concerned, events = None, {}
         if anchor is None or not -lag < block.number - anchor.number <= _MAX_EVENT_BLOCKS:

@@ -48,11 +48,11 @@ from rackstream.types import Address, Digest
 _log = structlog.get_logger(__name__)
 
 MAX_PAYMENTS: Final = 50
-"""The maximum payments in a batch: about five million gas. The limit leaves enough gas for each."""
+"""The most payments in a batch: about five million gas, which leaves enough for each payment."""
 
 NOT_MOVED: Final = "transaction_failed"
 CANCELLED: Final = "authorization_cancelled"
-"""Reasons for failures that a payer can cause, at the cost of the gateway's gas."""
+"""The two failure reasons that a payer can cause. Both waste the gateway's gas."""
 
 # Interval for checking a batch in progress.
 _POLL_SECONDS: Final = 0.2
@@ -279,8 +279,8 @@ class BatchSettler:
         return idle
 
     async def _is_ended(self, batch: Batch, confirmed: Block) -> bool:
-        """Close a batch if it needs no transaction any more, although none of its own was mined.
-        Returns whether the batch was closed."""
+        """Close a batch that no longer needs a transaction, although none of the gateway's
+        transactions for it was mined. Return whether the batch was closed."""
         if batch.state is BatchState.ALLOCATING:
             pending_id = batch_id(self.gateway, batch.work, batch.entries)
             if await self.settler.pending_usd6(pending_id, block=confirmed.number):

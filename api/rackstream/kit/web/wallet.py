@@ -127,8 +127,8 @@ async def _fee(request: Request, steps: Sequence[Step]) -> dict[str, str | None]
 
 
 async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str | None:
-    """Return a top-up request if the wallet cannot pay `fee_wei`, otherwise None. It requests
-    enough for twice the fee, because wallets reserve about that much."""
+    """Return a message that asks for a top-up if the wallet cannot pay `fee_wei`; else None. The
+    top-up brings the balance to twice the fee, because wallets reserve about that much."""
     held = await platform.client.balance_of(wallet)
     if held >= fee_wei:
         return None

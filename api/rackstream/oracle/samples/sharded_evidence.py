@@ -94,8 +94,8 @@ class ShardedEvidence:
     async def due_roots(
         self, clusters: Collection[ClusterId], epoch: Epoch
     ) -> dict[ClusterId, dict[int, Digest]]:
-        """The shard roots to show a peer, for the clusters whose report of `epoch` is due. Requests
-        for other clusters must not trigger a computation."""
+        """Return the shard roots that a peer asks for, but only for clusters whose report of
+        `epoch` is due. This keeps peers from triggering computations for other clusters."""
         snapshot = self.watch.current()
         if self.clock.now() < epoch_end(epoch) or any(
             snapshot.next_epochs.get(cluster_id, epoch) < epoch for cluster_id in clusters
@@ -254,7 +254,7 @@ class ShardedEvidence:
     async def _fetch(
         self, cluster_id: ClusterId, epoch: Epoch, shard: int, missing: set[Digest], peer: Peer
     ) -> None:
-        """Download and store the batches with these samples' roots. Raises Unavailable."""
+        """Download and store the batches with the sample roots `missing`. Raises Unavailable."""
         while missing:
             wanted = sorted(missing)[:MAX_BATCHES_ASKED]
             bodies = await peer.shard_batches(cluster_id, epoch, shard, wanted)

@@ -98,7 +98,7 @@ class ProofStore:
     async def known(
         self, cluster_id: ClusterId, epoch: Epoch, agent: bytes, digests: Collection[bytes]
     ) -> tuple[list[JudgedProof], dict[bytes, Chip]]:
-        """An agent's proofs of an hour, and the certified chips with these digests."""
+        """Load an agent's proofs for an hour, and the certified chips by `chain_digest`."""
         rows = await self._rows(
             _KNOWN,
             cluster=cluster_id,

@@ -90,8 +90,7 @@ class LoanHistory:
             yield entry
 
     def repaid_at(self, source: RepaymentSource, amount_usd6: int | None, now: int) -> int | None:
-        """The time at which exactly this amount was repaid from this source in the last 24
-        hours."""
+        """Find a repayment of this amount and source in the last 24 hours, and return its time."""
         for entry in self.latest_day(now):
             fields = entry.event.fields
             is_same = fields.get("source") == source
