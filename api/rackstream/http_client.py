@@ -67,7 +67,6 @@ class Response:
         self.headers: list[tuple[bytes, bytes]] = []
 
     def header(self, name: bytes) -> bytes | None:
-        """The first header with this name."""
         for known, value in self.headers:
             if known == name:
                 return value
@@ -259,7 +258,8 @@ class Origin:
         self.connect_seconds = connect_seconds
 
     async def connect(self, create: Callable[[], _P]) -> _P:
-        """Connect to the first of its addresses that answers. Raises NotConnected."""
+        """Connect to the server or its proxy, at the first address that answers. Raises
+        NotConnected."""
         loop, hop = asyncio.get_running_loop(), self._next_hop
         try:
             addresses = await loop.getaddrinfo(hop.host, hop.port, type=socket.SOCK_STREAM)
@@ -345,9 +345,8 @@ class ConnectionPool:
     async def request(
         self, method: str, path: str, headers: Iterable[tuple[bytes, bytes]], body: bytes
     ) -> Response:
-        """Send a request with these headers, the cookies and its length, and wait for the
-        response's headers. Raises ConnectionError.
-        """
+        """Send a request, adding the cookies and Content-Length, and wait for the response's
+        headers. Raises ConnectionError."""
         if self._cookies:
             headers = [*headers, (b"cookie", b"; ".join(map(b"=".join, self._cookies.items())))]
         connection = self._reuse() or await self.origin.connect(lambda: _Connection(self))

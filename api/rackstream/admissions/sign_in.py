@@ -1,7 +1,7 @@
 """Proves that an applicant controls a wallet, by Sign-In with Ethereum (ERC-4361).
 
-The service writes each message and keeps it until it is answered once. So it never parses a
-stranger's message, and a signature is good for one request.
+The service creates each message and stores it until its first use. The service therefore never
+parses an untrusted message, and a signature is valid for only one request.
 """
 
 from __future__ import annotations

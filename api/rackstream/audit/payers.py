@@ -2,12 +2,12 @@
 
 1. Collected vouchers: the calldata of `collect` names each payer and the clusters.
 2. x402 settlements: the settler's events contain each payer's payments, from which credits are
-   subtracted. For a batch that was settled before its usage was known, they are in the earlier
-   transaction.
+   subtracted. For a batch that was settled before its usage was known, the payments are in the
+   earlier transaction.
 3. Swept money: the transfers to the cluster's receiving address since the previous sweep, except
    those of the settler.
 
-If a contract was called in between and the events do not identify the payer, none is returned.
+No payer is returned if the call went through another contract and the events do not name one.
 """
 
 from __future__ import annotations
@@ -131,7 +131,8 @@ class PayersReader(EventReader):
         return batch.income_by_payer(credits[0].fields["entries"] if credits else [])
 
     async def _settled_ahead(self, closed: DecodedEvent) -> ExactBatch:
-        """The batch that `closed` completes. Its SettledAhead event is usually recent."""
+        """Find the batch that the event `closed` completes. Searches backwards, as it is usually
+        recent."""
         batch_id = closed.fields["batchId"]
         async for ahead in self._events_newest_first(
             self._settler, ("SettledAhead",), self._start, closed.log.block_number,

@@ -127,7 +127,7 @@ def _are_words(kinds: tuple[str, ...]) -> bool:
 
 @cache
 def _words_of(kinds: tuple[str, ...]) -> tuple[str, ...] | None:
-    """The flattened types of these values, or None unless each takes exactly one word."""
+    """Flatten tuple types into their members; None unless each member takes exactly one word."""
     listed = ",".join(kinds)
     words = tuple(listed.replace("(", "").replace(")", "").split(","))
     return words if _are_words(words) else None
@@ -202,7 +202,6 @@ def _positional(parameter: AbiEntry, value: Any) -> Any:
 
 
 def encode_arguments(parameters: Sequence[AbiEntry], arguments: Sequence[object]) -> bytes:
-    """The encoded arguments of a function or constructor."""
     values = [_positional(*pair) for pair in zip(parameters, arguments, strict=True)]
     return encode(_types(parameters), values)
 

@@ -45,9 +45,8 @@ class FollowedEvents:
         self._turn = asyncio.Lock()
 
     async def until(self, block: int) -> list[DecodedEvent]:
-        """The events up to this block, inclusive, oldest first. Raises Unavailable or ChainError; a
-        repeated call continues.
-        """
+        """Return the events up to and including `block`, oldest first. Raises Unavailable or
+        ChainError; the next call resumes from the saved progress."""
         settled, count, young = await self.split_until(block)
         return settled[:count] + young
 

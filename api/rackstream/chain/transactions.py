@@ -71,14 +71,14 @@ def refusal_of(message: str) -> Refusal:
 
 
 def with_margin(gas_estimate: int) -> int:
-    """The gas limit for an estimate. The state can change before a transaction is mined: another
-    report in the same block makes storage slots more expensive, and an hour can end."""
+    """Add 25 % to a gas estimate, because the state can change before the transaction is mined:
+    another report in the same block makes storage more expensive, and an hour can end."""
     return gas_estimate * 5 // 4
 
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """An unsigned call, or without `to` the creation of a contract. `value` is in wei."""
+    """An unsigned call, or a contract creation if `to` is None. `value` is in wei."""
 
     chain_id: int
     nonce: int

@@ -1,6 +1,6 @@
-"""The console's verbs, as listed by `help()`. They are the library's, made for typing.
+"""The console's verbs, as listed by `help()`. They wrap the library for interactive use.
 
-A verb prints its result. Those that read also return it as plain data (`results.py`). Expected
+A verb prints its result. Read-only verbs also return it as plain data (`results.py`). Expected
 errors are printed without a traceback, and the verb returns None. Each verb verifies the deployment
 record again, so that it never shows data of a deployment that is gone.
 """
@@ -62,7 +62,7 @@ def _verb(example: str) -> Callable[[Function], Function]:
 
 
 def _reader(example: str) -> Callable[..., object]:
-    """Declare a reader of the library as a verb, with the same parameters."""
+    """Wrap the read-only `PlatformClient` method that `example` calls as a console verb."""
     function = getattr(PlatformClient, example.partition("(")[0])
 
     @wraps(function)

@@ -40,7 +40,7 @@ def postgres_of(config: Config) -> Postgres:
 
 
 def adopt_settings(path: Path, module: str) -> None:
-    """Give this process the file's settings of a program, for `rackstream MODULE check`."""
+    """Export a service's settings from the file to `os.environ`, for `rackstream MODULE check`."""
     config = read(path)
     for name in config.services:
         if SERVICES[name].module == module:

@@ -102,7 +102,7 @@ class ChainIndex:
         """Return the clusters in which `account` ever held shares, up to a final block.
 
         Returns None if the index differs from a contract, or does not reach `block` within a
-        second. After such a timeout, calls do not wait until the index has caught up.
+        second. After such a timeout, calls return None at once while the index is still behind.
         """
         if not self._is_open or self._comparison.different:
             return None

@@ -55,7 +55,6 @@ class GpuSetStore:
         return rows[0][0] if rows else None
 
     async def set_roster(self, cluster_id: ClusterId, root: Digest, roster: bytes) -> None:
-        """Store the packed roster of a stored manifest."""
         await self._database.write(
             update(gpu_sets)
             .where(gpu_sets.c.cluster_id == cluster_id, gpu_sets.c.root == root)

@@ -66,7 +66,7 @@ def _serve(settings: WebSettings) -> int:
 
 
 def _local_node(settings: WebSettings) -> str | None:
-    """The node's URL, for the local chain only: other nodes' URLs can contain a secret."""
+    """Return the node's URL if node and chain are local, else None: other URLs can hold secrets."""
     url = settings.rpc_urls[0]
     is_local = re.fullmatch(r"http://(127\.0\.0\.1|localhost)(:\d+)?/?", url)
     return url if is_local and settings.chain_id == LOCAL_CHAIN_ID else None

@@ -179,7 +179,7 @@ class ClusterShare(Contract):
         return StreamState(*await self.read("streamState", block=block))
 
     async def stream_ends(self, *, block: At = "latest") -> tuple[tuple[int, int], ...]:
-        """The active streams: end in stream time, and rate per second."""
+        """Return each active stream's end (in stream time) and its rate per second."""
         ends, rates = await self.read_all("streamEnds", block=block)
         return tuple(zip(ends, rates, strict=True))
 

@@ -119,7 +119,7 @@ def begin(workspace: Workspace) -> None:
 
 
 def save(workspace: Workspace, run: SavedRun, deployment: Deployment) -> None:
-    """Let later runs continue this one. The chain must have a checkpoint."""
+    """Save the run and its deployment record for later runs. The chain must have a checkpoint."""
     deployments.save(_records(workspace), deployment)
     _write(workspace, asdict(run))
 

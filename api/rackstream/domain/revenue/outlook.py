@@ -182,10 +182,10 @@ class Case:
 
 
 def _lowest_root(rising: Callable[[int], int], first: int, limit: int) -> int | None:
-    """The lowest number from 0 to `limit` for which a rising function is not negative.
+    """Find the lowest x in [0, `limit`] with `rising(x)` ≥ 0; None if there is none.
 
-    The secant method needs few values of a function that is nearly linear. Where it is flat, or the
-    secant leaves the interval, the search bisects.
+    Uses the secant method from `first`, which converges fast on nearly linear functions. Falls back
+    to bisection where the function is flat or the secant leaves the interval.
     """
     low, high, guess = -1, limit + 1, first
     before: tuple[int, int] | None = None

@@ -221,7 +221,7 @@ def _reader(frame: bytes) -> Callable[[str, int], NDArray[Any]]:
 
 
 def _numbered(ids: NDArray[np.void]) -> tuple[NDArray[np.void], NDArray[np.uint32]]:
-    """The distinct ids in the order of their first appearance, and each id's position in them."""
+    """Return the unique ids in order of first appearance, and each input's index in that array."""
     words = ids.view("<u8").reshape(-1, 4)
     _, firsts, numbers = np.unique(words[:, 0], return_index=True, return_inverse=True)
     if (words.take(firsts.take(numbers), axis=0) != words).any():
@@ -241,7 +241,7 @@ def _ranges(starts: NDArray[Any], lengths: NDArray[np.intp], step: int = 1) -> N
 
 
 def _members(sizes: NDArray[Any], is_chosen: NDArray[np.bool_]) -> NDArray[np.intp]:
-    """The positions of the items in the chosen groups. Groups are consecutive, with `sizes`."""
+    """Return the item indexes of the chosen groups. `sizes` are the consecutive groups' lengths."""
     chosen = np.flatnonzero(is_chosen)
     lengths = sizes.take(chosen).astype(np.intp)
     return _ranges(np.cumsum(sizes, dtype=np.intp).take(chosen) - lengths, lengths)

@@ -76,7 +76,7 @@ class Covenants(Contract):
     ABI = "Covenants"
 
     async def kind_of(self, target: Address, data: bytes, *, block: At = "latest") -> CallKind:
-        """Classify a call. Raises ContractReverted if the Vehicle never makes it."""
+        """Classify a call. Raises ContractReverted if the Vehicle does not support the call."""
         return CallKind(await self.read("kindOf", target, data, block=block))
 
     async def lender_agents(self, *, block: At = "latest") -> tuple[Address, ...] | None:

@@ -1,6 +1,6 @@
-"""A cluster's outlook in three cases, in the words of all pages and commands.
+"""A cluster's outlook in three cases, with the wording that all pages and commands share.
 
-This module has the outlook of a cluster that is not built yet. `features/outlooks` has the others.
+This module covers clusters that are not built yet. `features/outlooks` covers all other clusters.
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ class Outlook:
         return _case(self.deal, replace(case.assumed, rent_usd6=rent_usd6))
 
     def assuming(self, **typed: object) -> Outlook:
-        """The outlook with the assumptions that a user typed. Raises InvalidInput."""
+        """Return a copy with the user's assumptions applied. Raises InvalidInput."""
         check_keys(typed, _OWN, "the assumptions")
         texts = {name: str(value).strip() for name, value in typed.items() if value is not None}
         own = {_OWN[name][0]: _read(_OWN[name][1], text) for name, text in texts.items() if text}
@@ -198,7 +198,7 @@ def _read(term: Term, text: str) -> int:
 
 
 def new_deal(spec: ClusterSpec, shares: int, debts: Iterable[Debt] = ()) -> Deal:
-    """A cluster at the start of its life, with `shares` in 10⁻⁶ share."""
+    """Build the Deal of a cluster at the start of its life. `shares` is in 10⁻⁶ share."""
     terms = CostTerms(
         Epoch(0),
         spec.gpu_count,

@@ -198,7 +198,7 @@ class OfferingTasks(TaskFinder):
 
 
 class LostWalletTasks(TaskFinder):
-    """Freezes lost wallets before any money is due: anybody can trigger a refund or a claim."""
+    """Freezes lost wallets early, because anybody can trigger a payment to them once it is due."""
 
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)

@@ -227,7 +227,7 @@ class AccountReader:
         return await cache.positions(block, loans.borrowed), await cache.positions(block, lent)
 
     async def _proceeds(self, block: Block, cluster_id: int, wallet: Address) -> tuple[int, int]:
-        """The proceeds that were paid, and those that can be claimed."""
+        """Read a wallet's paid and claimable proceeds from a retired cluster."""
         read = partial(self.platform.get(CapitalProceeds).read, block=block.number)
         paid, claimable = await asyncio.gather(
             read("capitalPaidUsd6", cluster_id, wallet),

@@ -1,9 +1,9 @@
 """Divides a budget among clusters and their offers. No I/O.
 
-1. Each round gives 1 % of the budget to the cluster whose operator has had the least. Ties go to
-   the cluster, region and GPU model with the least, then to the lowest price for the book value.
-2. A cluster spends its part on its cheapest offers. If a minimum needs more, it gets more at once.
-3. A cluster leaves when it can spend no more: its offers, a holding limit or a cap is exhausted.
+1. Each round gives 1 % of the budget to the cluster whose operator has got the least money. Ties go
+   to the least funded cluster, region and GPU model, then to the lowest price for the book value.
+2. A cluster spends its part on its cheapest offers. The part is raised to meet a minimum order.
+3. A cluster drops out when it can spend no more: its offers, a holding limit or a cap run out.
 """
 
 from __future__ import annotations

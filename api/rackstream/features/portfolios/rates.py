@@ -15,7 +15,7 @@ DECIMALS: Final = 8
 """Decimal places of converted amounts: enough for one satoshi."""
 
 MAX_AGE_DAYS: Final = 5
-"""The oldest rate used for current amounts. The ECB's newest rate reaches this age at Easter."""
+"""The maximum age of a rate for current amounts. The ECB's newest rate gets this old at Easter."""
 
 MISSING: Final = "missing"
 

@@ -246,6 +246,6 @@ def _rule_of(kind: CallKind | None, agrees: bool) -> str:
 
 
 def _max_yearly_cost_up(spec: ClusterSpec) -> int:
-    """The cost of a year with all GPUs available at their maximum power."""
+    """Compute a year's running cost with all GPUs available at maximum power, rounded up."""
     terms = {part.name: getattr(spec, part.name) for part in fields(CostTerms)[1:]}
     return ceil(CostTerms(Epoch(0), **terms).max_cost(_YEAR))

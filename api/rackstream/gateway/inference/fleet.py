@@ -11,7 +11,7 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
 
 `models` maps the name that customers use to the server's own name. `templateTokens` is what the
 server may add to a prompt (`metering`). A server gets no requests while one of its `gpus` is leased
-(`lease_monitor`). Those with a free slot, or else all others, are ranked by:
+(`lease_monitor`). Full servers are used only if all are full. Servers are ranked by:
 
 1. no recent failure, on a cluster with current measurements and at least 95 % availability;
 2. the maximum cost of the request there, plus 2 % for each 10 ms of round trip, up to 20 %;
@@ -103,7 +103,7 @@ class ServedModel:
 
 
 class Choice(NamedTuple):
-    """A served model with its current price, and its lowest in the last OFFER_SECONDS."""
+    """A served model with its current price, and its lowest price in the last OFFER_SECONDS."""
 
     served: ServedModel
     price: Price
@@ -299,7 +299,8 @@ def load_fleet(
 
 
 def _statements(content: object, quotes: Sequence[SignedQuote]) -> list[SignedModelStatement]:
-    """The statements about quoted models. Their signatures are checked with the ModelRegistry."""
+    """Parse the fleet's model statements, and check their owners against the quotes. Signatures are
+    checked separately, with the ModelRegistry."""
     if "statements" not in _object(content, "fleet"):
         return []
     found = dict[str, SignedModelStatement]()

@@ -8,7 +8,7 @@
 6. None of its GPUs is in eight proofs of this hour already.
 7. More than a third of the hour's reporters signed its challenges.
 
-Then each report is judged by itself. A proof from a peer passed 5 and 6 there.
+Each report is then verified separately. Proofs from a peer skip 5 and 6, which the peer checked.
 """
 
 from __future__ import annotations

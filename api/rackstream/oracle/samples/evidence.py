@@ -35,8 +35,8 @@ class Evidence(Protocol):
     async def compute(
         self, clusters: Collection[ClusterId], epoch: Epoch, peers: Sequence[Peer]
     ) -> list[ClusterProposal]:
-        """The clusters' parts of a proposal, ascending, from all batches that this reporter has or
-        gets from the peers. A peer that fails or lies is skipped."""
+        """Compute each cluster's part of a proposal, in order of cluster id. Uses all batches that
+        are stored here or fetched from peers. A peer that fails or lies is skipped."""
 
     async def receive(self, proposal: Proposal, peers: Sequence[Peer]) -> None:
         """Download the batches that close the proposal's epoch. Raises ProposalRefused."""

@@ -40,7 +40,7 @@ async def running_account(http: httpx.AsyncClient, url: str, service: str) -> Ad
 async def port(
     http: httpx.AsyncClient, settings: ServiceSettings, account: Address, service: str
 ) -> tuple[bool, Finding]:
-    """Check the port. Also returns whether this account's service is running already."""
+    """Check the port. Return whether this account's service already runs there, and the finding."""
     host, number = settings.host, settings.port
     address = f"[{host}]:{number}" if ":" in host else f"{host}:{number}"
     try:

@@ -95,9 +95,9 @@ class Forecast:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class BalanceForecaster:
-    """Forecasts for one account.
+    """Forecasts how long an account's balance will pay for gas.
 
-    `transactions`: those sent so far; None if they are not known.
+    `transactions` stores the transactions sent so far; None if they are not known.
     """
 
     client: ChainClient

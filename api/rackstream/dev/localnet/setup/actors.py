@@ -60,7 +60,8 @@ class Actors:
 
     @asynccontextmanager
     async def recorded_after_checkpoint(self) -> AsyncIterator[None]:
-        """Record the contracts deployed in this `with` block only once a crash cannot lose them."""
+        """Defer recording the contracts deployed in this `with` block until a checkpoint at its
+        end, so that the record never lists contracts that a crash has lost."""
         own = self.platform
         with TemporaryDirectory() as scratch:
             self.platform = Platform(own.client, own.deployment, Path(scratch), artifacts.current)
