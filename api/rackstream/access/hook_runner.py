@@ -5,7 +5,7 @@
 3. Open or update the others. A GPU is not handed out while another lease may still have it.
 
 A grant is written to disk before it is opened, and removed after it was closed, so that a killed
-process leaves nothing open for good. Failed calls are repeated, as is each `open` after a start.
+process leaves nothing open for good. Failed calls are retried. A restart repeats every `open`.
 """
 
 from __future__ import annotations

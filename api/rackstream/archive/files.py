@@ -46,10 +46,8 @@ def gpus_name(root: bytes) -> str:
 
 
 def open_archive(location: str, keys: tuple[str, str] | None = None) -> Archive:
-    """The archive in a folder, or at a URL of `s3`. It does not connect yet.
-
-    Raises ConfigurationError.
-    """
+    """Open the archive in a folder or at an `s3://` URL, without connecting. Raises
+    ConfigurationError."""
     for package in ("pyarrow", "botocore") if "://" in location else ("pyarrow",):
         if find_spec(package) is None:
             raise ConfigurationError(

@@ -101,7 +101,7 @@ def message_of(answer: httpx.Response) -> str:
 
 
 def get_json(http: httpx.Client, path: str, **options: Any) -> dict[str, Any]:
-    """The answer of a free endpoint. `options` are httpx's. Raises GatewayUnavailable."""
+    """GET a free endpoint's JSON. `options` are passed to httpx. Raises GatewayUnavailable."""
     try:
         answer = http.get(path, **options)
         found = answer.json() if answer.is_success else None

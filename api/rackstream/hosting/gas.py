@@ -1,6 +1,6 @@
 """Keeps a machine's accounts supplied with coins for gas.
 
-The user funds the owner's account, and `apply` passes coins on to the services. Later, `serve`
+The user funds the owner's account, and `apply` transfers coins to the services. Later, `serve`
 refills them from the gas account, under a weekly cap. Each refill is logged in a file before it is
 sent. If the file lacks one of the gas account's transactions, as after a restore, that transaction
 is counted as a refill of the maximum size.

@@ -78,7 +78,7 @@ async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
 
 
 async def reporter_set_steps(platform: Platform) -> list[str]:
-    """Return instructions for adding reporters to the set, or the start of a scheduled set."""
+    """Return instructions for adding reporters, or a note on when the scheduled set starts."""
     known = await read_set(platform)
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]

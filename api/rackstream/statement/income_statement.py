@@ -133,7 +133,7 @@ class IncomeStatement:
 
     @property
     def amounts(self) -> dict[str, list[tuple[date, int]]]:
-        """The days and amounts of each table's rows, by its title."""
+        """Map each table's title to the (day, amount) pairs of its rows."""
         return {
             "earned": [(row.day, row.amount_usd6) for row in self.earned],
             "paid out": [(row.at.date(), row.amount_usd6) for row in self.paid],

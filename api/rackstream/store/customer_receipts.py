@@ -127,7 +127,7 @@ class CustomerReceipts:
 class DailySpending:
     """The sums of one gateway's receipts by day and model.
 
-    Receipts are added to them in the background, so that no request waits for it. One process
+    Receipts are added to the sums in the background, so that no request waits. One process
     writes all receipts of a key, in the order of their positions. So the sums contain exactly the
     key's receipts up to its highest `last_position`, and a query adds the later ones.
     """

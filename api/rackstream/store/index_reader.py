@@ -214,7 +214,6 @@ class IndexSnapshot:
         return int(rows[0][0]) if rows else 0
 
     async def holder_count(self, cluster_id: ClusterId) -> int:
-        """The number of a cluster's holders now."""
         rows = await self._rows(
             "select count(*) from income_accounts where cluster_id = %(cluster_id)s"
             " and until_block is null and balance > 0",
@@ -223,7 +222,7 @@ class IndexSnapshot:
         return int(rows[0][0])
 
     async def splits_at(self, cluster_id: ClusterId, blocks: Sequence[int]) -> list[SplitTotals]:
-        """Return the split of a cluster's income until each of these blocks."""
+        """Return the cumulative split of a cluster's income at each of these blocks."""
         rows = await self._rows(
             "select split.* from unnest(cast(%(blocks)s as bigint[]))"
             " with ordinality at(number, place) left join lateral"
@@ -300,8 +299,8 @@ class IndexReader:
             yield IndexSnapshot(connection)
 
     async def clusters_of(self, account: Address) -> tuple[Position | None, list[ClusterId]]:
-        """The clusters whose shares an address has or had. The rest of a portfolio query waits for
-        this, so it uses a single round trip. Raises StoreUnavailable."""
+        """Return the index's position, and the clusters whose shares an address ever held. Uses one
+        round trip, because the rest of a portfolio query waits. Raises StoreUnavailable."""
         async with driver(self._database.reading()) as connection:
             rows = await _rows(connection, _CLUSTERS_OF, account=address_bytes(account))
         return _position_in(rows), rows[0].clusters if rows else []

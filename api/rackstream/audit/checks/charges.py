@@ -76,8 +76,8 @@ class Comparison(NamedTuple):
 
 
 class Charges:
-    """The charges that are under the roots on chain so far. Add each collection's receipts, then
-    compare it.
+    """Sums the charges of the receipts under on-chain roots. For each collection, call `add` and
+    then a `compare_…` method.
 
     Args:
         receipts: All given receipts by leaf.

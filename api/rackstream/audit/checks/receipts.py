@@ -3,8 +3,8 @@
 1. A gateway collects no more from a key than its vouchers allow, and allocates all of it to the
    clusters. This is checked from the transactions alone.
 2. The root on chain is that of the leaves that the gateway publishes.
-3. No more was collected than the receipts under the roots charge (`charges.py`). Only payers have
-   their receipts, so others can check this for their own part.
+3. The amount collected is at most the sum of the receipts under the roots (`charges.py`). Only
+   payers have their receipts, so each payer can check only its own part.
 """
 
 from __future__ import annotations

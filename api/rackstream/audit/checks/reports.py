@@ -6,8 +6,8 @@
    figures and the root of the samples are recomputed. In an attested cluster, every proof is
    verified again, and no chip may count twice.
 3. The report's Merkle root must commit to the posted figures and to these samples.
-4. The contract must count the posted figures: without energy if they came too late, and others only
-   after a dispute.
+4. The contract must count the posted figures, without energy if they were posted too late. It may
+   count different figures only after a dispute.
 """
 
 from __future__ import annotations
@@ -380,8 +380,8 @@ def _figure_lines(computed: ClusterFigures, found: ClusterFigures) -> list[Line]
 
 
 def lines_of_sample(sample: ClusterFigures, found: ClusterFigures) -> list[Line]:
-    """Compare the figures of the sampled shards with the whole cluster's. The shards' sums must not
-    exceed the cluster's. Nor must their unavailable, non-busy or unbilled time."""
+    """Check that the sampled shards' sums do not exceed the whole cluster's figures. The same limit
+    applies to their unavailable, non-busy and unbilled time."""
 
     def amounts(figures: ClusterFigures) -> dict[str, int]:
         sums = {name: getattr(figures, attribute) for name, attribute in _FIGURES.items()}
@@ -407,7 +407,7 @@ def _described(figures: ClusterFigures) -> str:
 def _signature_lines(
     posted: _Posted, call: PostedCall, signers: Sequence[Address | None]
 ) -> list[Line]:
-    """The reporters that signed must be a quorum of the set."""
+    """Check the report's epoch, that a quorum of the set signed it, and that nobody else did."""
     valid = {signer for signer in signers if signer in posted.reporters}
     needed = quorum(len(posted.reporters)) if posted.reporters else 0
     return [

@@ -40,7 +40,7 @@ _SERVICE_DUE: Final = keccak256(b"serviceDueUsd6(uint256)")[:4]
 
 
 def cost_terms(spec: ClusterSpec, from_epoch: int) -> CostTerms:
-    """The terms of a specification that applies from an epoch on."""
+    """Extract the cost terms of a specification that takes effect at `from_epoch`."""
     return CostTerms(
         from_epoch=Epoch(from_epoch),
         gpu_count=spec.gpu_count,
@@ -112,7 +112,8 @@ class WaterfallCheck:
             yield await self._totals(cluster_id, cluster)
 
     async def _cluster(self, cluster_id: ClusterId) -> _Cluster | None:
-        """A cluster with all its specifications; None if it never went live."""
+        """Set up a cluster's replay with all its past specifications; None if it never went
+        live."""
         block = self._to.number
         cluster = await self._registry.cluster(cluster_id, block=block)
         if not cluster.first_epoch or cluster.share is None:
@@ -173,8 +174,8 @@ class WaterfallCheck:
     async def _dues(
         self, cluster: _Cluster, event: TimedEvent
     ) -> tuple[Mapping[Address, int], str]:
-        """The total due to each lender, and the reason if it cannot be read. An unknown due is
-        inferred from the amount that the lender received."""
+        """Return the total due to each lender, and an error code if a query failed (else ""). After
+        a failed query, the amount that the lender received counts as its due."""
         dues: dict[Address, int] = {}
         missing = ""
         for tranche, assigned in cluster.replay.tranches_usd6.items():

@@ -143,9 +143,8 @@ class X402Settler(Contract):
         return None
 
     def settled_in(self, logs: Sequence[Log], gateway: Address) -> tuple[int, ...]:
-        """The entries of the gateway's settled batch in a transaction's events; empty if there is
-        none. A call settles at most one batch.
-        """
+        """Find the gateway's settled batch in a transaction's logs, and return its entries; empty
+        if there is none. A call settles at most one batch."""
         for event in self.decode_logs(logs):
             if event.name in ("Settled", "SettledAhead") and event.fields["gateway"] == gateway:
                 return tuple(event.fields["entries"])

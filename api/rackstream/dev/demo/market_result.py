@@ -39,8 +39,8 @@ class MarketResult:
         return self.gpus * self.hours * self.rent_usd6
 
     def equations(self, income_usd6: int, seller_usd6: int) -> list[Equation]:
-        """The market's equations. `income_usd6` is the waterfall's income from leases, and
-        `seller_usd6` the seller's balance apart from income and refunds."""
+        """Build the equations that check the market's accounts. `income_usd6` is the waterfall's
+        income from leases. `seller_usd6` is the seller's balance without income and refunds."""
         refunds = sum(gap * self.rent_usd6 // EPOCH_SECONDS for gap in self.gaps)
         return [
             equal(

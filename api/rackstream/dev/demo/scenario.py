@@ -106,8 +106,6 @@ class Snapshot:
 
 @dataclass(frozen=True)
 class Act:
-    """A planned action of a holder."""
-
     at: int
     words: str
     perform: Callable[[], Awaitable[object]]

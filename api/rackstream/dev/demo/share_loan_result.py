@@ -64,7 +64,7 @@ class ShareLoanResult:
         return interest
 
     def equations(self, income_usd6: int) -> list[Equation]:
-        """The loan's equations. `income_usd6` is the share's total payout to the loan wallet."""
+        """Build the equations that check the loan. `income_usd6` is the loan wallet's income."""
         interest = math.ceil(self.exact_interest)
         return [
             equal(

@@ -26,11 +26,11 @@ from rackstream.dev.scenario.summary import as_json, print_summary
 from rackstream.errors import Malformed
 
 GENESIS_TIME: Final = 1_798_761_600
-"""2027-01-01. Every run has the same times, and so the same figures."""
+"""The chain's start, 2027-01-01. It is fixed so that every run gives the same figures."""
 
 
 def plan_of(name: str, months: int | None) -> tuple[str, LifePlan]:
-    """The scenario of that name or in that file, and a name for its folder. Raises InvalidInput."""
+    """Load a preset or a TOML file. Return (output folder name, plan). Raises InvalidInput."""
     if name in PRESETS:
         plan = PRESETS[name]
     elif name.lower().endswith(".toml"):

@@ -237,7 +237,7 @@ class Payment:
 
 
 def _identifier(payment: Mapping[str, Any]) -> str | None:
-    """The payment's identifier, if any. Clients that use none echo the extension without it."""
+    """Parse the payment's identifier; None if absent. Clients may echo the extension with no id."""
     if payment.get("extensions") is None:
         return None
     extensions = parse_object(payment["extensions"], "extensions")

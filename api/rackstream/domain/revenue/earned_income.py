@@ -104,7 +104,7 @@ class EarnedIncome:
         return self.earned + self.units * (index - self.index)
 
     def change(self, index: int, units: int) -> None:
-        """Add units, or remove them if the number is negative, from this index on."""
+        """Accrue income up to `index`, then add `units` (negative to remove shares)."""
         self.earned, self.index = self.until(index), index
         self.units += units
 

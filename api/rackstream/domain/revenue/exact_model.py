@@ -119,7 +119,7 @@ class LoanModel:
 
 @dataclass
 class LifeModel:
-    """A live cluster. Its hours are reported at their end or later, before `distribute`."""
+    """Models a live cluster's money. Report each hour after it ends, and before `distribute`."""
 
     terms: CostTerms
     starts_at: int

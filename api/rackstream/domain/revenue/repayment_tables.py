@@ -26,7 +26,7 @@ def level_payments(rate_bps: int, periods: int) -> tuple[int, ...]:
 
 
 def equal_parts(_rate_bps: int, periods: int) -> tuple[int, ...]:
-    """Every payment has the same part of the principal, and the interest on the rest."""
+    """Build a table that repays equal principal each period, plus interest on the balance."""
     return tuple(BPS * (periods - n) // periods for n in range(1, periods + 1))
 
 

@@ -66,7 +66,7 @@ def counted_samples(
 
 
 def node_trees(gpus: Roster, counted: Sequence[Sample]) -> dict[bytes, NodeTree]:
-    """The trees of the nodes that have samples, by agent. `counted`: from `counted_samples`."""
+    """Build a tree for each agent with samples. `counted` comes from `counted_samples`."""
     agent_of = {gpu.gpu_id: gpu.agent for gpu in gpus}
     by_agent: defaultdict[bytes, list[Sample]] = defaultdict(list)
     for sample in counted:
@@ -75,7 +75,7 @@ def node_trees(gpus: Roster, counted: Sequence[Sample]) -> dict[bytes, NodeTree]
 
 
 def shard_roots(gpus: Roster, counted: Sequence[Sample]) -> dict[int, Digest]:
-    """The roots of the shards that have samples. `counted`: from `counted_samples`."""
+    """Compute the root of each shard with samples. `counted` comes from `counted_samples`."""
     nodes: defaultdict[int, list[Digest]] = defaultdict(list)
     for agent, tree in node_trees(gpus, counted).items():
         nodes[agent[0]].append(tree.root)

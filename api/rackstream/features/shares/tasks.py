@@ -1,7 +1,7 @@
 """The keeper releases an expired pledge whose income still goes to somebody else.
 
-It does so if the income of 30 days is large enough. Any other expired pledge only keeps its owner
-from selling, and the owner can release it.
+The pledge's income over 30 days must be large enough. Other expired pledges only prevent their
+owners from selling, and the owners can release them.
 """
 
 from __future__ import annotations

@@ -94,7 +94,7 @@ async def get_propose(
 async def _wanted(
     platform: Platform, cluster_id: int, change: str, account: str
 ) -> list[plans.Answer | plans.TrusteeRequest]:
-    """The call that the page's form asks for. `change` is the value of the chosen option."""
+    """Build the calls to propose from the page's form. `change` is the chosen option's value."""
 
     def successor() -> Address:
         if not account:

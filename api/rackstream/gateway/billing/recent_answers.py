@@ -31,7 +31,7 @@ MAX_STREAM_BYTES: Final = 8 * 1024 * 1024
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
 _SERVED_SECONDS: Final = 3 * KEPT_SECONDS
-"""Exceeds the longest request plus the time in which it can be repeated."""
+"""How long a served receipt is remembered: more than the longest request plus its retry window."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,8 +47,6 @@ class RequestName:
 
 @dataclass(frozen=True, slots=True)
 class RecentAnswer:
-    """An answer as it was sent."""
-
     request_hash: Digest
     body: bytes = field(repr=False)
     content_type: str

@@ -120,7 +120,7 @@ def facilitator_routes(facilitator: Callable[[], Facilitator]) -> APIRouter:
 
 
 async def _body(request: Request) -> bytes:
-    """The request's body; empty, which is not valid JSON, if it is too large."""
+    """Read the body. If it is too large, return b"", which then fails to parse as JSON."""
     try:
         return await read_body(request, MAX_BODY_BYTES)
     except InvalidInput:

@@ -11,7 +11,7 @@ from rackstream.domain.signing.codec import json_integer, to_hex
 
 
 def plain(value: Any) -> Any:
-    """A value for `json.dumps`, written as the REST API writes it: keys in camelCase, bytes in
+    """Convert a value for `json.dumps` in the REST API's format: keys in camelCase, bytes in
     hexadecimal, and amounts and large integers as strings."""
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True)

@@ -103,7 +103,8 @@ class ReportQueries:
     report_domain: Eip712Domain
 
     async def clusters(self, offset: int, limit: int) -> tuple[int, list[ClusterOverview]]:
-        """The number of clusters, and up to `limit` of them after the first `offset`."""
+        """Return the total number of clusters, and a page of up to `limit` overviews from
+        `offset`."""
         count = self.watch.snapshot.cluster_count
         ids = [ClusterId(i) for i in range(offset + 1, min(offset + limit, count) + 1)]
         last = await self.reports.last_counted()
@@ -160,7 +161,7 @@ class ReportQueries:
         )
 
     async def part_of(self, counted: CountedEpoch) -> ClusterProposal | None:
-        """The batches behind an epoch on chain; None while this reporter does not know them."""
+        """Find the cluster's part of the proposal behind a counted epoch; None if unknown here."""
         posted = await self.reports.report(counted.root)
         proposal = None if posted is None else await self._proposal(posted)
         return None if proposal is None else _part(proposal, counted.cluster_id)

@@ -76,7 +76,7 @@ class ProposalValidator:
     metrics: Metrics
 
     async def answer(self, body: bytes) -> Signature:
-        """This reporter's signature under the proposed report.
+        """Validate a proposal, and return this reporter's signature of its report.
 
         Raises:
             ProposalRefused: With a reason from the module's list.

@@ -126,7 +126,7 @@ class Proposer:
                     continue
 
     async def run_once(self) -> bool:
-        """Propose the oldest report that is due; False if it found no quorum."""
+        """Propose the oldest report that is due. Return False if the proposal got no quorum."""
         snapshot = self.watch.current()
         if self.account not in snapshot.reporters:
             return True
@@ -284,7 +284,7 @@ class Proposer:
         clusters: frozenset[ClusterId],
         needed: int,
     ) -> tuple[Report, dict[Address, Signature]] | None:
-        """A report that a quorum signed in an earlier round, with the signatures."""
+        """Find a report that a quorum signed in an earlier round; return it with the signatures."""
         found: defaultdict[tuple[Digest, int], dict[Address, Signature]] = defaultdict(dict)
         for signed in await self.report_signer.signed_in(snapshot.reporter_set_id, epoch):
             found[signed.root, signed.round][self.account] = signed.signature

@@ -1,4 +1,4 @@
-"""OpenAI's error object. OpenAI's clients show its `message`, and nothing of any other body.
+"""OpenAI's error object. OpenAI's clients show its `message`, and ignore other error formats.
 
 {"message": "no cluster here serves 'x'", "type": "invalid_request_error", "param": "model",
  "code": "model_not_found"}

@@ -40,7 +40,7 @@ def _add_request_id(_logger: object, _method: str, event: EventDict) -> EventDic
 
 
 def configure(level: str, **always: object) -> None:
-    """Log from `level` on (debug, info, warning, error), with the fields `always` in each line."""
+    """Set up JSON logging at `level` (debug, info, warning, error). Add `always` to every line."""
     number = logging.getLevelNamesMapping()[level.upper()]
     structlog.configure(
         processors=[

@@ -94,7 +94,7 @@ def telemetry_of(own: OwnCluster, state: Path) -> Telemetry:
 
 
 async def sell(actors: Actors, cluster_id: int, sale: Sale, fleet: Path) -> None:
-    """Write the servers and a signed price for each model to `fleet`, in place of all others."""
+    """Overwrite the servers and quotes in `fleet` with the sale's, signing one quote per model."""
     cluster = ClusterId(cluster_id)
     names = {model.name: None for server in sale.servers for model in server.models}
     quotes = [

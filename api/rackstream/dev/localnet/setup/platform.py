@@ -46,7 +46,7 @@ async def deploy(actors: Actors) -> None:
 
 
 async def add_market(actors: Actors) -> None:
-    """Deploy the market's contracts that an earlier version did not. They need no roles."""
+    """Deploy the market contracts missing from an older deployment. They need no roles."""
     platform, deployer = actors.platform, account(dev_accounts.DEPLOYER)
     treasury = account(dev_accounts.ADMIN).address
     for name in rollout.missing_contracts(platform):

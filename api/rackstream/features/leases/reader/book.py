@@ -56,7 +56,8 @@ class PostedLeaseOffer:
         return Epoch(max(self.offer.from_epoch, epoch_at(now) + 1))
 
     def is_open(self, now: int) -> bool:
-        """Whether its terms allow a lease now. The cluster's state can still prevent one."""
+        """Whether the offer's terms allow a lease now. The cluster's state can still prevent
+        one."""
         offer = self.offer
         has_hours = self.first_epoch(now) + offer.min_hours <= offer.until_epoch
         return self.gpus_left > 0 and now < offer.expires_at and has_hours

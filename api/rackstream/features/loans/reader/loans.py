@@ -87,7 +87,7 @@ class Coverage:
 
     @property
     def is_full_period(self) -> bool:
-        """Whether this spans a whole period, so that the ratio can be compared with a covenant."""
+        """Whether the ratio covers a whole period, and so can be compared with a covenant."""
         return self.until - self.since >= PERIOD_SECONDS
 
 
@@ -292,7 +292,7 @@ class LoanReader:
         return Coverage(since, now, await self.earned_usd6(cluster_id, since, block), due)
 
     async def earned_usd6(self, cluster_id: ClusterId, since: int, block: Block) -> int:
-        """The income after running cost that was distributed from a Unix second on."""
+        """Sum the income distributed since the Unix second `since`, net of running cost."""
         events = self._distributed.setdefault(
             cluster_id,
             FollowedEvents(
