@@ -138,7 +138,7 @@ def force_role(system: System, role: int, account: Any, is_held: bool = True) ->
     writes `_roles[role].members[account]` in the Authority's storage."""
     members = keccak(role.to_bytes(32) + (1).to_bytes(32))
     slot = int.from_bytes(keccak(int(account.address, 16).to_bytes(32) + members))
-    chain.provider.set_storage(system.authority.address, slot, int(is_held).to_bytes(32))
+    _store(system.authority.address, slot, int(is_held))
 
 
 def unfix_issuer(system: System, cluster_id: int) -> None:
@@ -146,4 +146,9 @@ def unfix_issuer(system: System, cluster_id: int) -> None:
     third slot of `_entries[clusterId]`."""
     slot = int.from_bytes(keccak(cluster_id.to_bytes(32) + (1).to_bytes(32))) + 2
     issuer = int(system.registry.issuerOf(cluster_id), 16)
-    chain.provider.set_storage(system.registry.address, slot, issuer.to_bytes(32))
+    _store(system.registry.address, slot, issuer)
+
+
+def _store(address: str, slot: int, value: int) -> None:
+    """ape's `set_storage` works only on an Anvil that ape has started."""
+    chain.provider.make_request("anvil_setStorageAt", [address, hex(slot), f"0x{value:064x}"])

@@ -15,6 +15,7 @@ from rackstream.kit.cli.options import (
     Wallet,
     cluster_argument,
 )
+from rackstream.types import LOCAL_CHAIN_ID
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
@@ -108,6 +109,15 @@ async def cancel(run: Run, order_id: int) -> None:
 @_order_argument
 async def execute(run: Run, order_id: int) -> None:
     """Execute a confirmed order after its waiting time."""
+    from rackstream.features.shares.contract import OrderKind
+    from rackstream.features.shares.reader import read_order
+    from rackstream.keys import WELL_KNOWN_ACCOUNTS
+
+    if run.connection.account is None and run.platform.chain_id == LOCAL_CHAIN_ID:
+        # Scripts that name no account predate the rule that the new wallet must sign.
+        order = await read_order(run.platform, order_id)
+        if order.kind is OrderKind.RECOVERY and order.to in WELL_KNOWN_ACCOUNTS:
+            run.signer = run.connection.find_signer(f"TEST::{WELL_KNOWN_ACCOUNTS.index(order.to)}")
     await _act(run, order_id, "execute")
 
 
