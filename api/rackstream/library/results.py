@@ -52,7 +52,7 @@ class Printout:
         return text.get().rstrip("\n")
 
     def rows(self, key: str) -> Printout:
-        """The same tables, with only one list from the document."""
+        """Return a copy whose data is only the list `document[key]`. It prints the same tables."""
         return Printout(self.document[key], self.parts)
 
 

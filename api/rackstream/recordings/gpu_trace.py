@@ -333,7 +333,7 @@ def _series(identity: str, rows: _Rows, interval: int) -> TraceSeries:
 
 
 def _held(series: TraceSeries, interval: int) -> TraceSeries:
-    """Repeat each sample at equal distances, so that the interval is short enough to register."""
+    """Upsample: repeat each sample at even time steps, none above the maximum interval."""
     pieces = _pieces(interval)
     at_ms, busy_bps = array("q"), array("H")
     for (at, following), busy in zip(pairwise(series.at_ms), series.busy_bps, strict=False):

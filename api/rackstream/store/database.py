@@ -73,7 +73,7 @@ from pg_class where relname = any(:names) and pg_table_is_visible(oid) order by 
 
 @dataclass(frozen=True, slots=True)
 class DatabaseIdentity:
-    """The owner of a database: an account, for one contract.
+    """Identifies the account and the deployed contract that a database belongs to.
 
     `origin` is the hash of the block in which the contract was deployed. It distinguishes local
     chains that were restarted: they have the same id and addresses, but other blocks.

@@ -50,7 +50,7 @@ class Sequences:
 
     @property
     def through_ms(self) -> int:
-        """The time up to which the agent has declared its samples sent, even with gaps."""
+        """The time up to which the agent says it has sent all samples. Batches may be missing."""
         return max((run.through_ms for run in self.runs), default=0)
 
     def has(self, sequence: int) -> bool | None:

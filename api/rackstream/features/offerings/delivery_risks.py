@@ -22,7 +22,7 @@ STANDING_OFFER: Final = (
 
 
 def refund_warnings(offering: OfferingReading | None) -> list[str]:
-    """Warn buyers of shares, and lenders against them, while missing GPUs can cause a refund."""
+    """Warn those who buy shares or take them as collateral that refunds go to the subscriber."""
     if offering is None or offering.has_vote or not offering.awaits_gpus:
         return []
     terms, planned = offering.terms, offering.totals.planned_gpus

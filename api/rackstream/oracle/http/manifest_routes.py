@@ -66,7 +66,7 @@ async def get_difference(
     base: Annotated[str, Query(description="The root of the manifest that the caller has.")],
     root: Annotated[str, Query(description="The root of the wanted manifest.")],
 ) -> Response:
-    """The difference has the form in which it is submitted. 413 if it has more than 4,096 GPUs."""
+    """Returns the difference in the format that POST accepts, or 413 above 4,096 GPUs."""
     known, cluster = reporter_of(request).manifests, ClusterId(cluster_id)
     roots = parse_digest(base, "base"), parse_digest(root, "root")
     earlier, table = [await known.table(cluster, digest) for digest in roots]

@@ -26,7 +26,8 @@ async def plan_payment(
     kind: IncomeKind = IncomeKind.OTHER,
     reference: bytes = bytes(32),
 ) -> Plan:
-    """Pay income to a cluster, once for each reference. The zero reference means none."""
+    """Plan an income payment, unless its `reference` was paid. A zero reference skips that
+    check."""
     await platform.cluster(cluster_id)
     waterfall = platform.waterfall
     if any(reference) and await _has_event(

@@ -49,7 +49,7 @@ async def agree(platform: Platform, sender: Address, cluster_id: int, call: Vehi
 async def object_to(
     platform: Platform, sender: Address, cluster_id: int, call: VehicleCall
 ) -> Plan:
-    """Plan to object to a call for all of the sender's offices, withdrawing their consents."""
+    """Plan an objection to `call` by each office of the sender. This withdraws their consents."""
     vehicle = await vehicle_of(platform, cluster_id)
     text = f"Object to call {short_id(call.id)}."
     return Plan.of(
