@@ -28,7 +28,7 @@ CLUSTER_GAS: Final = 8_000_000
 JOINING_GAS: Final = 1_000_000
 
 WEEKLY_GAS: Final = {
-    "reporter": 168 * 240_000,  # an hourly report, and its finalisation
+    "reporter": 168 * 165_000,  # a report an hour
     "gateway": 200 * 100_000,  # collections
     "keeper": 168 * 130_000,  # a distribution an hour
     "admissions": 100 * 200_000,
