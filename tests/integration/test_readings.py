@@ -246,7 +246,7 @@ async def test_clusters_page__more_than_fit__leads_to_the_others(fleet, client):
         shown, path = list[int](), "/"
         while path:
             page = (await browser.get(path)).text
-            shown += map(int, re.findall(r'href="/cluster/(\d+)"', page))
+            shown += map(int, re.findall(r'<h2><a href="/cluster/(\d+)"', page))
             later = re.search(r'href="([^"]+)">Later clusters<', page)
             path = later[1] if later else ""
         assert shown == list(range(1, CLUSTERS + 1))
