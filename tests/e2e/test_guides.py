@@ -113,8 +113,9 @@ def programs(wheel, tmp_path_factory):
     return plain.environment / "bin", with_ape.environment / "bin"
 
 
+@pytest.mark.timeout(1_800)
 def test_guides__followed_on_the_local_system__reach_their_results(start, programs, tmp_path):
-    (node,), (reporter, *_), (gateway, _, web) = map(standing_ports, (1, 4, 3))
+    (node, rehearsal), (reporter, *_), (gateway, _, web) = map(standing_ports, (2, 4, 3))
     ports = {"anvil": node, "reporter": reporter, "gateway": gateway, "web": web}
     options = [f"--{name}-port={port}" for name, port in ports.items()]
     up = start("up", [*options, f"--deployments={tmp_path / 'deployments'}"])
@@ -124,8 +125,12 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
     own = {":8545": f":{node}", ":8101": f":{reporter}", ":8201": f":{gateway}", "rk_…": key}
     # `ape run deploy` needs these two files of a checkout.
     (tmp_path / "scripts").mkdir()
-    for name in ("scripts/deploy.py", "ape-config.yaml"):
-        shutil.copy(ROOT / name, tmp_path / name)
+    shutil.copy(ROOT / "scripts/deploy.py", tmp_path / "scripts")
+    # Ape picks Anvil's port without checking it, and other tests' connections occupy many.
+    settings = (ROOT / "ape-config.yaml").read_text()
+    (tmp_path / "ape-config.yaml").write_text(
+        settings.replace("host: auto", f"host: http://127.0.0.1:{rehearsal}")
+    )
 
     said = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
